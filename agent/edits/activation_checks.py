@@ -8,12 +8,14 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from enum import StrEnum
+from functools import partial
 
 from agent.cluster.view.exclusive_volumes import arrival_risks, exclusive_volumes
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.edits.renames import NameChange, Renames, map_name, name_facts
 from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import Answers, LunInspection
+from apply.config.message_aliases import section_finding
 from apply.volumes.activation.exclusive import ByLun, ExclusiveVolume, describe, elsewhere, prevention
 from apply.volumes.activation.guard import activation_in, danger, doubt
 from apply.volumes.activation.list_step import list_step
@@ -94,27 +96,26 @@ def lun_findings(wwid: str, events: Mapping[str, MapEvent], volumes: ByLun, answ
 
 def _judge(wwid: str, node: str, event: MapEvent, held: Collection[ExclusiveVolume], answer: LunInspection | str) -> Iterator[Finding]:
     """Yield the finding about one event on one node. `held` are the volumes that other nodes have active on the LUN."""
-    subject = f"{event} on {node}"
+    at = partial(_event_finding, wwid, node, event)
     is_new_map = event is MapEvent.NEW_MAP
     if isinstance(answer, str):
         if held:
-            message = f"{subject} may have to wait ({answer}), because LVM may activate {describe(held)} there"
-            yield _warning(WARNED, wwid, message, prevention(node, held))
+            outcome = "may have to wait ({reason}), because LVM may activate {volumes} there"
+            yield at(WARNED, outcome, prevention(node, held), reason=answer, volumes=describe(held))
     elif answer.activation is None:
         if risk := _unguarded(node, held, answer):
-            message = f"{subject} is unsafe: {risk.reason}"
-            yield _warning(WARNED, wwid, message, risk.step) if is_new_map else _error(wwid, message, risk.step)
+            yield at(WARNED if is_new_map else REFUSED, "is unsafe: {reason}", risk.step, reason=risk.reason)
     elif obstacle := danger(node, held, answer.activation):
-        yield _error(wwid, f"{subject} is unsafe: {obstacle.reason}", obstacle.step)
+        yield at(REFUSED, "is unsafe: {reason}", obstacle.step, reason=obstacle.reason)
     elif obstacle := doubt(node, held, answer.activation):
         if is_new_map:
-            yield _warning(WARNED, wwid, f"{subject} may be unsafe: {obstacle.reason}", prevention(node, held))
+            yield at(WARNED, "may be unsafe: {reason}", prevention(node, held), reason=obstacle.reason)
         else:
-            yield _warning(WARNED, wwid, f"{subject} will wait, because {obstacle.reason}", obstacle.step)
+            yield at(WARNED, "will wait, because {reason}", obstacle.step, reason=obstacle.reason)
     elif answer.activation.volumes:
         more = f" and {answer.activation.more_volumes} more" if answer.activation.more_volumes else ""
-        message = f"{subject} makes LVM activate {', '.join(answer.activation.volumes)}{more}"
-        yield _warning(PLAIN, wwid, message, f"If another node uses one of these volumes, do not use it on {node}")
+        step = f"If another node uses one of these volumes, do not use it on {node}"
+        yield at(PLAIN, "makes LVM activate {volumes}", step, volumes=", ".join(answer.activation.volumes) + more)
 
 
 def _activated_together(wwid: str, events: Mapping[str, MapEvent], answers: Answers) -> Iterator[Finding]:
@@ -123,20 +124,15 @@ def _activated_together(wwid: str, events: Mapping[str, MapEvent], answers: Answ
     counts = Counter(name for activation in activations.values() for name in set(activation.exclusive))
     for node, activation in activations.items():
         if names := [name for name in activation.exclusive if counts[name] > 1]:
-            message = (
-                f"{events[node]} on {node} is unsafe: LVM would activate the thin pool or snapshot {abbreviate_list(names, 2)} "
-                "there and on another node, which loses data"
-            )
+            outcome = "is unsafe: LVM would activate the thin pool or snapshot {volumes} there and on another node, which loses data"
             step = list_step(node, activation.volume_list, {name.partition("/")[0] for name in names})
-            yield _error(wwid, message, f"Skip this step on the one node that uses the volume. {step}")
+            hint = f"Skip this step on the one node that uses the volume. {step}"
+            yield _event_finding(wwid, node, events[node], REFUSED, outcome, hint, volumes=abbreviate_list(names, 2))
 
 
-def _error(wwid: str, message: str, step: str) -> Finding:
-    return finding_at(REFUSED, WWID_PREFIX + wwid, f"LUN {wwid}: {message}", hint=f"{step}. Then repeat the command")
-
-
-def _warning(code: str, wwid: str, message: str, step: str) -> Finding:
-    return finding_at(code, WWID_PREFIX + wwid, f"LUN {wwid}: {message}", hint=step, severity=Severity.WARNING)
+def _event_finding(wwid: str, node: str, event: MapEvent, code: str, outcome: str, step: str, **parameters: str) -> Finding:
+    hint, severity = (f"{step}. Then repeat the command", Severity.ERROR) if code == REFUSED else (step, Severity.WARNING)
+    return section_finding(code, WWID_PREFIX + wwid, event + " on {node} " + outcome, "", hint, severity, node=node, **parameters)
 
 
 def login_warnings(before: Document, changes: Changes, cells: ReportedCells) -> Iterator[Finding]:
@@ -147,7 +143,7 @@ def login_warnings(before: Document, changes: Changes, cells: ReportedCells) -> 
         if options.get("login") == "yes" and any(options.get(name) != before.get(key, {}).get(name) for name in _LOGIN_OPTIONS):
             nodes = options["nodes"].split(",") if "nodes" in options else cells.node_names()
             for risk in arrival_risks(cells, nodes):
-                yield finding_at(WARNED, key, f"after the login, {risk.reason}", hint=risk.step, severity=Severity.WARNING)
+                yield finding_at(WARNED, key, "after the login, {reason}", hint=risk.step, severity=Severity.WARNING, reason=risk.reason)
 
 
 def _unguarded(node: str, held: Collection[ExclusiveVolume], answer: LunInspection) -> Obstacle | None:

@@ -11,17 +11,18 @@ from apply.cells.audit.facts import read_facts
 from apply.cells.connections import ConnectionFacts
 from apply.cells.storage import SessionsDetail
 from apply.config.expected_portals import is_enabled_on
+from apply.config.message_aliases import section_finding
 from apply.config.model import Storage, build_model
 from apply.config.nvme_targets import NvmeTarget, connected_targets, is_shorter, nvme_target_of
 from apply.options.option import Scope
 from apply.volumes.activation.exclusive import describe, prevention
-from store.codes.entry import Severity
-from store.codes.finding import Finding, finding_at
+from store.codes.finding import Finding
 from store.codes.storages import WAIT_GETS_SHORTER, WAIT_HAS_NO_EFFECT
 from store.document import STORAGE_PREFIX, Changes, Document
 from store.errors import abbreviate_list
 from store.health.cells import AUDIT_FACTS, STORAGE
 
+_WAIT = "fast-io-fail-tmo"
 _MAX_LISTED = 8
 
 
@@ -62,12 +63,10 @@ def _overridden_waits(storages: list[Storage], nodes: list[str]) -> Iterator[Fin
             if target.name == other.name and is_shorter(target.fail_seconds, other.fail_seconds):
                 nodes_by_override.setdefault((name, other_name), []).append(node)
     for (name, other_name), affected in nodes_by_override.items():
-        message = (
-            f"storage {name}: fast-io-fail-tmo has no effect on {abbreviate_list(affected, _MAX_LISTED)}, "
-            f"because storage {other_name} has the same subsystem and a longer time"
-        )
+        message = "fast-io-fail-tmo has no effect on {nodes}, because storage {other_storage} has the same subsystem and a longer time"
         hint = f"Set the same fast-io-fail-tmo in {name} and {other_name}"
-        yield finding_at(WAIT_HAS_NO_EFFECT, STORAGE_PREFIX + name, message, "fast-io-fail-tmo", hint, Severity.WARNING)
+        listed = abbreviate_list(affected, _MAX_LISTED)
+        yield section_finding(WAIT_HAS_NO_EFFECT, STORAGE_PREFIX + name, message, _WAIT, hint, nodes=listed, other_storage=other_name)
 
 
 def _storages(document: Document) -> list[Storage]:
@@ -94,14 +93,15 @@ def _reported_wait(cells: ReportedCells, node: str, nqn: str, storages: list[Sto
 
 def _shorter_wait(storage: str, nodes: list[str], old: int, new: int) -> Finding:
     now = "never" if old == UNLIMITED else f"after {old} s"
-    message = f"storage {storage}: on {abbreviate_list(nodes, _MAX_LISTED)}, I/O without a path will fail after {new} s instead of {now}"
+    message = "on {nodes}, I/O without a path will fail after {seconds} s instead of {before}"
     keep = "off" if old == UNLIMITED else old
     hint = f"To keep the present time, set fast-io-fail-tmo={keep}. A subsystem with a host's root file system keeps its time in any case"
-    return finding_at(WAIT_GETS_SHORTER, STORAGE_PREFIX + storage, message, "fast-io-fail-tmo", hint, Severity.WARNING)
+    listed = abbreviate_list(nodes, _MAX_LISTED)
+    return section_finding(WAIT_GETS_SHORTER, STORAGE_PREFIX + storage, message, _WAIT, hint, nodes=listed, seconds=new, before=now)
 
 
 def _deferral(cells: ReportedCells, node: str, storage: str, nqn: str) -> Iterator[Finding]:
     present = [wwid for wwid, cell in cells.namespaces(node).items() if cell.state != "missing"]
     if held := subsystem_volumes(cells, nqn, node, present):
-        message = f"storage {storage}: {node} connects for the first time only if its LVM settings exclude {describe(held)}"
-        yield finding_at(WARNED, STORAGE_PREFIX + storage, message, hint=prevention(node, held), severity=Severity.WARNING)
+        message = "{node} connects for the first time only if its LVM settings exclude {volumes}"
+        yield section_finding(WARNED, STORAGE_PREFIX + storage, message, hint=prevention(node, held), node=node, volumes=describe(held))

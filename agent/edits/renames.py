@@ -9,6 +9,7 @@ from apply.cells.audit.facts import read_facts
 from apply.cells.audit.names import NameFacts
 from apply.cells.map_names import MapNameFacts
 from apply.cells.node_maps import NodeMaps
+from apply.config.message_aliases import section_finding
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import WWID_PREFIX, Changes, Document, Options
@@ -123,17 +124,15 @@ def user_warnings(renames: Renames, facts: Mapping[str, NameFacts]) -> Iterator[
                 getting[user].append(node)
         key = WWID_PREFIX + change.wwid
         if losing:
-            message = f"LUN {change.wwid}: these guests and files use the name that the LUN loses: {_describe(losing)}"
+            message = "these guests and files use the name that the LUN loses: {users}"
             link = f"/dev/disk/by-id/dm-uuid-mpath-{change.wwid} (for partition N, dm-uuid-partN-mpath-{change.wwid})"
             hint = f"Change them to {link}" if change.new else "Change them, or give the name to the LUN that replaces this one,"
-            yield finding_at("used-name-lost", key, message, "alias", f"{hint} before the guest or the host starts again", Severity.WARNING)
+            hint += " before the guest or the host starts again"
+            yield section_finding("used-name-lost", key, message, "alias", hint, users=_describe(losing))
         if getting:
-            message = (
-                f"LUN {change.wwid}: these guests and files use the name {change.new}, and will get this LUN as their disk: "
-                f"{_describe(getting)}"
-            )
+            message = "these guests and files use the name {alias}, and will get this LUN as their disk: {users}"
             hint = "If they need another disk, change them before the guest or the host starts again"
-            yield finding_at("used-name-given", key, message, "alias", hint, Severity.WARNING)
+            yield section_finding("used-name-given", key, message, "alias", hint, alias=change.new, users=_describe(getting))
 
 
 def local_name_warnings(renames: Renames) -> Iterator[Finding]:
@@ -151,12 +150,13 @@ def local_name_warnings(renames: Renames) -> Iterator[Finding]:
         key = WWID_PREFIX + change.wwid
         if failing:
             nodes = abbreviate_list(failing, _MAX_NODES_LISTED)
-            message = f"LUN {change.wwid}: without an alias, user_friendly_names names the map, so the apply will fail on {nodes}"
+            message = "without an alias, user_friendly_names names the map, so the apply will fail on {nodes}"
             hint = "Give the LUN an alias, or remove that line from the host's file"
-            yield finding_at("friendly-name", key, message, "alias", hint, Severity.WARNING)
+            yield section_finding("friendly-name", key, message, "alias", hint, nodes=nodes)
         if renamed:
-            message = f"LUN {change.wwid}: the host's own files then name the map: {abbreviate_list(renamed, _MAX_NODES_LISTED)}"
-            yield finding_at("alias-changed", key, message, "alias", "To use another name, set an alias", Severity.WARNING)
+            message = "the host's own files then name the map: {names}"
+            names = abbreviate_list(renamed, _MAX_NODES_LISTED)
+            yield section_finding("alias-changed", key, message, "alias", "To use another name, set an alias", names=names)
 
 
 def unchecked_notes(reasons: Mapping[str, str]) -> Iterator[Finding]:
@@ -165,9 +165,9 @@ def unchecked_notes(reasons: Mapping[str, str]) -> Iterator[Finding]:
     for node, reason in sorted(reasons.items()):
         nodes_by_reason[reason].append(node)
     if places := [f"{abbreviate_list(nodes, _MAX_NODES_LISTED)} ({reason})" for reason, nodes in nodes_by_reason.items()]:
-        message = f"guests and files that use a changed name were not checked on {abbreviate_list(places, _MAX_NODES_LISTED)}"
+        message = "guests and files that use a changed name were not checked on {nodes}"
         hint = "On these nodes, search the guests' configurations, /etc/fstab and /etc/crypttab for the name"
-        yield finding_at("used-names-unchecked", "", message, hint=hint, severity=Severity.INFO)
+        yield finding_at("used-names-unchecked", "", message, "", hint, Severity.INFO, nodes=abbreviate_list(places, _MAX_NODES_LISTED))
 
 
 def _users_by_map_name(facts: NameFacts) -> dict[str, set[str]]:

@@ -10,9 +10,9 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import NamedTuple
 
+from apply.config.message_aliases import section_finding
 from apply.config.model import Lun, Model, Storage
-from store.codes.entry import Severity
-from store.codes.finding import Finding, finding_at
+from store.codes.finding import Finding
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 
 
@@ -167,9 +167,9 @@ def _union(storages: Collection[Storage], members: frozenset[str]) -> frozenset[
 
 
 def _unknown_node_warnings(model: Model, members: frozenset[str]) -> Iterator[Finding]:
-    node_lists = [(WWID_PREFIX + lun.wwid, f"LUN {lun.wwid}", lun.nodes) for lun in model.luns.values() if lun.nodes]
-    node_lists += [(STORAGE_PREFIX + s.id, f"storage {s.id}", s.nodes) for s in model.storages.values() if s.nodes]
-    for key, title, nodes in node_lists:
+    node_lists = [(WWID_PREFIX + lun.wwid, lun.nodes) for lun in model.luns.values() if lun.nodes]
+    node_lists += [(STORAGE_PREFIX + s.id, s.nodes) for s in model.storages.values() if s.nodes]
+    for key, nodes in node_lists:
         if unknown := nodes - members:
-            message = f"{title}: {', '.join(sorted(unknown))} is not a node of this cluster"
-            yield finding_at("unknown-node", key, message, "nodes", severity=Severity.WARNING)
+            message = "{nodes} is not a node of this cluster"
+            yield section_finding("unknown-node", key, message, "nodes", nodes=", ".join(sorted(unknown)))

@@ -12,13 +12,14 @@ from dataclasses import dataclass, field, replace
 from ipaddress import ip_address, ip_network
 
 from apply.config.expected_portals import IscsiTarget, is_enabled_on, target_of
+from apply.config.message_aliases import section_finding
 from apply.config.model import Model, Storage, build_model
 from apply.config.nvme_targets import NvmeTarget, nvme_target_of
 from apply.options.nvme_boot_entries import remove_entry_command
 from apply.options.option import Scope
 from apply.options.portals import PAIR_SEPARATOR
 from store.codes.entry import Severity
-from store.codes.finding import Finding, finding_at
+from store.codes.finding import Finding
 from store.codes.finding_json import NoticeJson
 from store.codes.storages import PORTAL_NOT_ALLOWED, REVOCATION_MAY_MISS, SESSIONS_STAY
 from store.document import STORAGE_PREFIX, Changes, Document
@@ -105,23 +106,17 @@ def check_unapproved_portals(
         portals = {portal for portal in login_portals([storage]) if storage.enabled and portal not in allowed}
         if admin:
             if carried := portals.intersection(login_portals([old] if old else [])).difference(allowed.decided):
-                message = (
-                    f"storage {storage.id}: this change would implicitly allow logins to {_listed(carried)}, which no admin has allowed"
-                )
-                yield finding_at(
-                    PORTAL_NOT_ALLOWED,
-                    key,
-                    message,
-                    "portals",
-                    f"{allow_portals_hint(carried)}. Otherwise, remove the portal from `portals`",
-                )
+                message = "this change would implicitly allow logins to {portals}, which no admin has allowed"
+                hint = f"{allow_portals_hint(carried)}. Otherwise, remove the portal from `portals`"
+                yield section_finding(PORTAL_NOT_ALLOWED, key, message, "portals", hint, Severity.ERROR, portals=_listed(carried))
             portals.intersection_update(allowed.decided)
         if portals:
             nodes = _listed(node for node in members if is_enabled_on(storage, node)) or "its nodes"
-            message = f"storage {storage.id}: {nodes} will not log in to {_listed(portals)} until an admin allows it"
+            message = "{nodes} will not log in to {portals} until an admin allows it"
             if storage.type == Scope.ISCSI:
                 message += ", unless the node's own multipath.iscsi_portals setting allows it"
-            yield finding_at(PORTAL_NOT_ALLOWED, key, message, "portals", allow_portals_hint(portals), Severity.WARNING)
+            hint = allow_portals_hint(portals)
+            yield section_finding(PORTAL_NOT_ALLOWED, key, message, "portals", hint, nodes=nodes, portals=_listed(portals))
 
 
 def revocation_warnings(revoked: Collection[str], before: PortalPolicy) -> Iterator[NoticeJson]:
@@ -152,12 +147,11 @@ def check_leftover_sessions(before: Model, after: Model, members: Collection[str
         target = target_of(storage)
         if target is None or not (removed := [portal for portal in target.portals if (target.name, portal) not in in_use]):
             continue
-        nodes = _listed(node for node in members if storage.nodes is None or node in storage.nodes) or "its nodes"
-        message = f"storage {storage.id}: the sessions and open-iscsi records for {target.name} at {', '.join(removed)} remain on {nodes}"
+        message = "the sessions and open-iscsi records for {target} at {portals} remain on {nodes}"
         command = shell_command("iscsiadm", "-m", "node", "-T", target.name, "-p", removed[0])
         hint = f"When their paths are no longer in use, run `{command} --logout` and then `{command} -o delete` on each node"
         hint += ". Do the same for the other portals" if len(removed) > 1 else ""
-        yield finding_at(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO)
+        yield _leftover(storage, message, hint, members, target=target.name, portals=", ".join(removed))
 
 
 def _leftover_controllers(before: Model, after: Model, members: Collection[str]) -> Iterator[Finding]:
@@ -173,8 +167,7 @@ def _leftover_controllers(before: Model, after: Model, members: Collection[str])
         removed = [portal for portal in target.portals if portal not in kept]
         if not removed:
             continue
-        nodes = _listed(node for node in members if storage.nodes is None or node in storage.nodes) or "its nodes"
-        message = f"storage {storage.id}: the controllers and any boot entries for {target.name} at {', '.join(removed)} remain on {nodes}"
+        message = "the controllers and any boot entries for {target} at {portals} remain on {nodes}"
         forget = " && ".join(remove_entry_command(target.name, portal) for portal in removed)
         if kept:
             hint = (
@@ -184,7 +177,12 @@ def _leftover_controllers(before: Model, after: Model, members: Collection[str])
         else:
             disconnect = shell_command("nvme", "disconnect", "--nqn", target.name)
             hint = f"When no mount, volume or guest needs its namespaces, run `{forget}` and then `{disconnect}` on each node"
-        yield finding_at(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO)
+        yield _leftover(storage, message, hint, members, target=target.name, portals=", ".join(removed))
+
+
+def _leftover(storage: Storage, message: str, hint: str, members: Collection[str], **parameters: str) -> Finding:
+    nodes = _listed(node for node in members if storage.nodes is None or node in storage.nodes) or "its nodes"
+    return section_finding(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO, nodes=nodes, **parameters)
 
 
 def _listed(names: Iterable[str]) -> str:

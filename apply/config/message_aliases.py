@@ -3,11 +3,14 @@
 import re
 from collections.abc import Callable, Iterable
 
-from store.codes.finding import Finding
-from store.document import WWID_PREFIX, Document
+from store.codes.advice import Hint
+from store.codes.entry import Severity
+from store.codes.finding import Finding, Parameter, finding_at
+from store.document import STORAGE_PREFIX, WWID_PREFIX, Document
 
 AliasLookup = Callable[[str], str | None]
 
+_LUN_PARAMETERS = ("lun", "other_lun", "luns")
 _COMMAND_OR_WORD = re.compile(r"`[^`]*`|(?<!\S)\S+?(?=[,:;.]?(?:\s|$))")
 
 
@@ -32,7 +35,32 @@ def document_aliases(*documents: Document) -> AliasLookup:
 
 
 def findings_with_aliases(findings: Iterable[Finding], *documents: Document) -> tuple[Finding, ...]:
-    """Return the findings with the aliases from `documents` in their messages."""
+    """Render the messages again, with `ALIAS (WWID)` in the parameters that name LUNs, unless another parameter is that alias."""
     alias_of = document_aliases(*documents)
-    named = (item._replace(message=with_aliases(item.unlocated_message or item.message, alias_of)) for item in findings)
-    return tuple(item.at(item.line, item.column) for item in named)
+
+    def rendered(item: Finding) -> Finding:
+        values = dict(item.parameters)
+
+        def title(wwid: re.Match[str]) -> str:
+            alias = alias_of(wwid[0])
+            return f"{alias} ({wwid[0]})" if alias and alias not in values.values() else wwid[0]
+
+        titles = {name: re.sub(r"[^\s,]+", title, str(values[name])) for name in _LUN_PARAMETERS if name in values}
+        if not titles or not item.template:
+            return item
+        return item._replace(message=item.template.format_map(values | titles), template="").at(item.line, item.column)
+
+    return tuple(map(rendered, findings))
+
+
+def section_finding(
+    code: str, key: str, message: str, option: str = "", hint: Hint = "", severity: Severity = Severity.WARNING, **parameters: Parameter
+) -> Finding:
+    """Create a validation result that begins with the name of its section. `message` is always a template."""
+    if key.startswith(WWID_PREFIX):
+        title, subject = "LUN {lun}: ", {"lun": key.removeprefix(WWID_PREFIX)}
+    elif key.startswith(STORAGE_PREFIX):
+        title, subject = "storage {storage}: ", {"storage": key.removeprefix(STORAGE_PREFIX)}
+    else:
+        title, subject = "{section}: ", {"section": key}
+    return finding_at(code, key, title + message, option, hint, severity, **(parameters | subject))

@@ -5,12 +5,13 @@ two LUNs with one alias or a storage whose base was removed. The conflicting par
 everything else applies. The rules for this depend only on the document and the order of its edits.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from sys import intern
 from typing import Literal
 
+from apply.config.message_aliases import section_finding
 from apply.config.option_conflicts import check_option_conflicts
 from apply.options.lookup import STORAGE_TYPES, check_option, conf_value, section_scope, storage_scope
 from apply.options.option import Scope
@@ -25,6 +26,7 @@ from store.errors import UsageError
 from store.replica.feature_level import FIRST_LEVEL
 
 ExpectedPaths = int | Literal["auto", "none"]
+_error = partial(section_finding, severity=Severity.ERROR)
 EditOrder = Mapping[str, tuple[int, bytes]]
 _EARLIEST = (-1, b"")
 _MAP_TYPES = frozenset(scope for scope, info in STORAGE_TYPE_INFO.items() if info.offers_maps)
@@ -188,9 +190,8 @@ def _scope(key: str, options: Options, problems: list[Finding]) -> Scope | None:
     elif key.startswith(STORAGE_PREFIX):
         return _storage_scope(key, options, problems)
     elif key not in (DEFAULTS, OVERRIDES):
-        problems.append(
-            finding_at("unknown-section", key, f"this version of Pathmesh does not support the section {key!r}", severity=Severity.WARNING)
-        )
+        message = "this version of Pathmesh does not support the section {section!r}"
+        problems.append(finding_at("unknown-section", key, message, severity=Severity.WARNING, section=key))
     return section_scope(key, options)
 
 
@@ -206,8 +207,8 @@ def _storage_scope(key: str, options: Options, problems: list[Finding]) -> Scope
     scope = storage_scope(kind)
     if scope is None:
         hint = f"Use one of these types: {', '.join(STORAGE_TYPES)}. A section that a newer version has stored is kept unchanged"
-        message = f"this version of Pathmesh does not support the storage type {kind!r}"
-        problems.append(finding_at("unknown-storage-type", key, message, "type", hint, Severity.WARNING))
+        message = "this version of Pathmesh does not support the storage type {type!r}"
+        problems.append(finding_at("unknown-storage-type", key, message, "type", hint, Severity.WARNING, type=kind))
     return scope
 
 
@@ -231,14 +232,11 @@ def _valid_options(key: str, scope: Scope, options: Options, problems: list[Find
         except UsageError as error:
             valid.pop(name, None)
             severity = Severity.WARNING if error.code == "unknown-option" else Severity.ERROR
-            problems.append(finding_at(error.code, key, f"{_title(key)}: {error.message}", name, error.hint, severity))
+            problems.append(section_finding(error.code, key, "{error}", name, error.hint, severity, error=error.message))
     for option in OPTION_TABLES[scope].values():
         if option.required and option.name not in options:
-            problems.append(
-                finding_at(
-                    "missing-option", key, f"{_title(key)}: {option.name} is missing", option.name, f"Set {option.name} to {option.note}"
-                )
-            )
+            hint = f"Set {option.name} to {option.note}"
+            problems.append(_error("missing-option", key, "{setting} is missing", option.name, hint, setting=option.name))
     return valid
 
 
@@ -276,8 +274,10 @@ def _distinct_wwids(keys: list[str], problems: list[Finding]) -> list[str]:
         if other == key:
             distinct.append(key)
             continue
-        message = f"{_title(key)} differs from {_title(other)} only in letter case"
-        problems.append(finding_at("wwid-case", key, message, hint="Remove the LUN that is not visible on any node"))
+        message = "LUN {lun} differs from LUN {other_lun} only in letter case"
+        hint = "Remove the LUN that is not visible on any node"
+        lun, other_lun = key.removeprefix(WWID_PREFIX), other.removeprefix(WWID_PREFIX)
+        problems.append(finding_at("wwid-case", key, message, hint=hint, lun=lun, other_lun=other_lun))
     return distinct
 
 
@@ -289,12 +289,13 @@ def _drop_bad_aliases(keys: list[str], sections: Mapping[str, dict[str, str]], p
         if alias is None:
             continue
         if alias in wwids and alias != key.removeprefix(WWID_PREFIX):
-            message = f"{_title(key)}: alias {alias!r} is the WWID of another LUN"
-            problems.append(finding_at("alias-is-wwid", key, message, "alias", "Choose another alias"))
+            message = "alias {alias!r} is the WWID of another LUN"
+            problems.append(_error("alias-is-wwid", key, message, "alias", "Choose another alias", alias=alias))
             del sections[key]["alias"]
         elif owners.setdefault(alias, key) != key:
-            message = f"{_title(key)}: alias {alias!r} is already used by {_title(owners[alias])}"
-            problems.append(finding_at("duplicate-alias", key, message, "alias", "Choose another alias"))
+            message = "alias {alias!r} is already used by LUN {other_lun}"
+            owner = owners[alias].removeprefix(WWID_PREFIX)
+            problems.append(_error("duplicate-alias", key, message, "alias", "Choose another alias", alias=alias, other_lun=owner))
             del sections[key]["alias"]
 
 
@@ -360,7 +361,7 @@ def _without_broken_bases(storages: Mapping[str, Storage], problems: list[Findin
         error = "" if storage.base is None else _base_error(storage, storages)
         if error:
             key = STORAGE_PREFIX + storage.id
-            problems.append(finding_at("broken-base", key, f"storage {storage.id}: {error}", "base"))
+            problems.append(_error("broken-base", key, "{error}", "base", error=error))
             storage = replace(storage, base=None)
         result[storage.id] = storage
     return result
@@ -388,37 +389,30 @@ def _check_references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) 
     for storage in storages.values():
         if not storage.enabled:
             continue
-        warn = _warning(STORAGE_PREFIX + storage.id, f"storage {storage.id}")
+        key = STORAGE_PREFIX + storage.id
         for wwid in sorted(storage.wwids or ()):
             if wwid not in luns:
-                yield warn("unknown-wwid", f"LUN {wwid} is not configured", "wwids")._replace(value=wwid)
+                yield section_finding("unknown-wwid", key, "LUN {lun} is not configured", "wwids", lun=wwid)._replace(value=wwid)
         if storage.base is None:
             continue
         base, volume = storages[storage.base[0]], storage.base[1]
         if not base.enabled:
-            yield warn("broken-base", f"its base {base.id!r} is disabled", "base")
+            message = "its base {base!r} is disabled"
+            yield section_finding("broken-base", key, message, "base", base=base.id)
         if base.type == Scope.ISCSI and not base.offers_maps:
-            yield warn("broken-base", f"its base {base.id!r} does not provide multipath maps, because `multipath 1` is not set", "base")
+            message = "its base {base!r} does not provide multipath maps, because `multipath 1` is not set"
+            yield section_finding("broken-base", key, message, "base", base=base.id)
         elif base.offers_namespaces and not is_namespace_wwid(volume):
-            yield warn("broken-base", f"its base {base.id!r} has namespaces, and {volume} is not the WWID of one", "base")
+            message = "its base {base!r} has namespaces, and {lun} is not the WWID of one"
+            yield section_finding("broken-base", key, message, "base", base=base.id, lun=volume)
         elif base.offers_maps and not base.exposes(volume):
-            yield warn("broken-base", f"its base {base.id!r} does not provide LUN {volume}", "base")._replace(value=volume)
+            message = "its base {base!r} does not provide LUN {lun}"
+            yield section_finding("broken-base", key, message, "base", base=base.id, lun=volume)._replace(value=volume)
         elif base.offers_maps and (volume not in luns or not luns[volume].enabled):
             state = "disabled" if volume in luns else "not configured"
-            yield warn("unknown-wwid", f"its base LUN {volume} is {state}", "base")._replace(value=volume)
+            message = "its base LUN {lun} is {state}"
+            yield section_finding("unknown-wwid", key, message, "base", lun=volume, state=state)._replace(value=volume)
         if base.nodes is not None and (storage.nodes is None or not storage.nodes <= base.nodes):
             extra_nodes = "all nodes" if storage.nodes is None else ", ".join(sorted(storage.nodes - base.nodes))
-            yield warn("base-not-on-node", f"the storage is enabled on {extra_nodes}, but its base {base.id!r} is not", "nodes")
-
-
-def _warning(key: str, title: str) -> Callable[[str, str, str], Finding]:
-    return lambda code, message, option: finding_at(code, key, f"{title}: {message}", option, severity=Severity.WARNING)
-
-
-def _title(key: str) -> str:
-    """Return the name of a section for messages."""
-    if key.startswith(WWID_PREFIX):
-        return f"LUN {key.removeprefix(WWID_PREFIX)}"
-    if key.startswith(STORAGE_PREFIX):
-        return f"storage {key.removeprefix(STORAGE_PREFIX)}"
-    return key
+            message = "the storage is enabled on {nodes}, but its base {base!r} is not"
+            yield section_finding("base-not-on-node", key, message, "nodes", nodes=extra_nodes, base=base.id)

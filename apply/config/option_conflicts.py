@@ -49,8 +49,8 @@ def _check_prio(key: str, options: Mapping[str, str]) -> Iterator[Finding]:
         message = "prio-args requires prio in the same section"
         yield finding_at("prio-args", key, message, "prio-args", "Set prio as well")
     if prio in PRIO_NEEDS_ARGS and "prio-args" not in options:
-        message = f"prio {prio} requires prio-args in the same section"
-        yield finding_at("prio-args", key, message, "prio", "Set prio-args as well")
+        message = "prio {prio} requires prio-args in the same section"
+        yield finding_at("prio-args", key, message, "prio", "Set prio-args as well", prio=prio)
 
 
 def _check_path_errors(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Finding]:
@@ -75,8 +75,9 @@ def _check_polling(options: Mapping[str, str]) -> Iterator[Finding]:
     interval = int(options.get("polling-interval", DEFAULT_POLLING_INTERVAL))
     longest = options.get("max-polling-interval")
     if longest is not None and int(longest) < interval:
-        message = f"max-polling-interval {longest} is less than polling-interval {interval}"
-        yield finding_at("polling-interval", DEFAULTS, message, "max-polling-interval", "Increase or remove max-polling-interval")
+        message = "max-polling-interval {value} is less than polling-interval {interval}"
+        hint = "Increase or remove max-polling-interval"
+        yield finding_at("polling-interval", DEFAULTS, message, "max-polling-interval", hint, value=longest, interval=interval)
 
 
 def _check_timeouts(options: Mapping[str, str]) -> Iterator[Finding]:
@@ -84,8 +85,9 @@ def _check_timeouts(options: Mapping[str, str]) -> Iterator[Finding]:
     if options.get("fast-io-fail-tmo") != "off" or loss is None:
         return
     if loss == "infinity" or int(loss) > DEV_LOSS_WITHOUT_FAST_FAIL:
-        message = f"dev-loss-tmo {loss} exceeds {DEV_LOSS_WITHOUT_FAST_FAIL}, which is the maximum when fast-io-fail-tmo is off"
-        yield finding_at("dev-loss-tmo", DEFAULTS, message, "dev-loss-tmo", "Set fast-io-fail-tmo to a number")
+        message = "dev-loss-tmo {value} exceeds {limit}, which is the maximum when fast-io-fail-tmo is off"
+        hint = "Set fast-io-fail-tmo to a number"
+        yield finding_at("dev-loss-tmo", DEFAULTS, message, "dev-loss-tmo", hint, value=loss, limit=DEV_LOSS_WITHOUT_FAST_FAIL)
 
 
 def fast_io_fail_conflict(options: Mapping[str, str]) -> str:

@@ -16,7 +16,7 @@ from apply.syntax.corrections import placement_hint
 from apply.syntax.keywords import FILE_GRAMMAR, SYNONYMS, Expression, SectionGrammar, ValueEffect, closest_keyword
 from apply.syntax.reader import Statement, parse_conf
 from store.codes.entry import Severity
-from store.codes.finding import Finding, finding_at
+from store.codes.finding import Finding, Parameter, finding_at
 from store.codes.multipath_options import OVERRIDES_ACCESS
 from store.codes.table import hint_for
 from store.document import OVERRIDES
@@ -45,7 +45,7 @@ def check_overrides_text(text: str) -> tuple[Finding, ...]:
     Stored texts are validated with this function too, so it must never become stricter. Add new rules to `check_new_overrides`.
     """
     if len(text.encode(errors="replace")) > MAX_OVERRIDES_BYTES:
-        return (finding_at("overrides-too-large", OVERRIDES, f"the text is larger than {MAX_OVERRIDES_BYTES} bytes", "text"),)
+        return (finding_at("overrides-too-large", OVERRIDES, "the text is larger than {limit} bytes", "text", limit=MAX_OVERRIDES_BYTES),)
     return _check_cached(text)
 
 
@@ -70,17 +70,24 @@ def limit_problems(problems: Sequence[Finding]) -> tuple[Finding, ...]:
     most_severe = sorted(problems, key=lambda problem: problem.severity is not Severity.ERROR)[:MAX_FINDINGS]
     listed = sorted(most_severe, key=lambda problem: (problem.line, problem.column))
     if len(problems) > len(listed):
-        text = f"there are {len(problems) - len(listed)} more problems"
-        listed.append(finding_at("overrides-more", OVERRIDES, text, "text", severity=Severity.INFO))
+        text = "there are {count} more problems"
+        listed.append(finding_at("overrides-more", OVERRIDES, text, "text", severity=Severity.INFO, count=len(problems) - len(listed)))
     return tuple(listed)
 
 
 def problem_at(
-    code: str, statement: Statement, message: str, hint: str = "", severity: Severity = Severity.ERROR, *, value: bool = False
+    code: str,
+    statement: Statement,
+    message: str,
+    hint: str = "",
+    severity: Severity = Severity.ERROR,
+    *,
+    value: bool = False,
+    **parameters: Parameter,
 ) -> Finding:
     """Return a problem located at a statement or, with `value`, at its value."""
     column = statement.value_column if value else statement.column
-    return finding_at(code, OVERRIDES, message, "text", hint, severity).at(statement.line, column)
+    return finding_at(code, OVERRIDES, message, "text", hint, severity, **parameters).at(statement.line, column)
 
 
 # -- syntax -----------------------------------------------------------------------------------------------------------

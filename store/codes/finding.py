@@ -92,7 +92,7 @@ class Finding(NamedTuple):
     parameters: Parameters = ()
     """The facts of this case, from which `finding` has rendered the message."""
     template: str = ""
-    """Of a finding from `reworded`: the template of its ungrouped message."""
+    """Of a finding from `reworded` or `finding_at`: the template of its ungrouped message."""
     sentence: Sentence | None = None
     """Of a grouped finding: the parts of `message`."""
 
@@ -304,12 +304,18 @@ def finding(
     return Finding(code, text or entry.description, advice, severity or entry.severity, about, tuple(ids), tuple(nodes), parameters=named)
 
 
-def finding_at(code: str, key: str, message: str, option: str = "", hint: Hint = "", severity: Severity = Severity.ERROR) -> Finding:
+def finding_at(
+    code: str, key: str, message: str, option: str = "", hint: Hint = "", severity: Severity = Severity.ERROR, **parameters: Parameter
+) -> Finding:
     """Create a validation result for the section `key` of the configuration. It takes no defaults from the code table.
 
     An edit that introduces an error is rejected. If concurrent edits produce an error anyway, the option is ignored.
+    `parameters` work as in `finding`.
     """
-    return Finding(Code(code), message, hint, severity, key=key, option=option)
+    result = Finding(Code(code), message, hint, severity, key=key, option=option)
+    if not parameters:
+        return result
+    return result._replace(message=message.format_map(parameters), parameters=tuple(parameters.items()), template=message)
 
 
 Note = Finding | str

@@ -71,7 +71,7 @@ def read_notify_file(file: Path) -> NotifyFile:
 def invalid_line(number: int) -> Finding:
     """Return the issue for a line that is malformed, or that Apprise rejects."""
     hint = "Write one URL per line, in a form that the installed version of Apprise supports (Teams needs 1.13). Then restart the agent"
-    return finding_at(ALERT_FAILED, SETTING, f"line {number} is not a valid Apprise URL", hint=hint)
+    return finding_at(ALERT_FAILED, SETTING, "line {line} is not a valid Apprise URL", hint=hint, line=number)
 
 
 def notify_issues(content: NotifyFile) -> list[Finding]:

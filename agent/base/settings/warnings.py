@@ -42,6 +42,5 @@ def _secrets_of_other_users(settings: Settings) -> Iterator[Finding]:
             continue
         if owner not in (0, os.geteuid()):
             hint = f"Run `{shell_command('chown', 'root', file)}`, and replace the secrets unless you trust that user"
-            yield finding_at(
-                SECRET_FILE_OWNER, f"alerts.{key}", f"specifies a file that user {owner} owns and can read or change", hint=hint
-            )
+            message = "specifies a file that user {owner} owns and can read or change"
+            yield finding_at(SECRET_FILE_OWNER, f"alerts.{key}", message, hint=hint, owner=owner)

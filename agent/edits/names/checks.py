@@ -13,6 +13,7 @@ from agent.edits.names.guests import NodeGuests
 from agent.edits.renames import NameChange, Renames, configured_name, map_name, name_facts
 from apply.cells.map_names import KeptName, MapNameFacts
 from apply.cells.multipath_map import MapDetail
+from apply.config.message_aliases import section_finding
 from apply.volumes.names.filters import filter_obstacle
 from apply.volumes.names.guests import guest_obstacle
 from apply.volumes.names.md_members import md_obstacle
@@ -120,9 +121,10 @@ def rename_errors(renames: Renames, cells: ReportedCells, after: Document) -> li
     for change, node, holder in _moves(renames, cells):
         next_name = configured_name(holder, after.get(WWID_PREFIX + holder))
         if reason := node.why_name_stays(Rename(holder, change.new, next_name, is_quick=not next_name)):
-            message = f"the name {change.new!r} would mean two disks: on {node.name}, the map of {holder} keeps it, because {reason}"
+            message = "the name {alias!r} would mean two disks: on {node}, the map of {other_lun} keeps it, because {reason}"
             hint = f"Choose another alias, or first rename or remove the old LUN and wait until {node.name} has released the name"
-            errors.append(finding_at("name-still-used", WWID_PREFIX + change.wwid, message, "alias", hint))
+            facts = {"alias": change.new, "node": node.name, "other_lun": holder, "reason": reason}
+            errors.append(finding_at("name-still-used", WWID_PREFIX + change.wwid, message, "alias", hint, Severity.ERROR, **facts))
     return errors
 
 
@@ -137,16 +139,19 @@ def check_none_too_old(renames: Renames, cells: ReportedCells, members: Collecti
 def rename_warnings(renames: Renames, cells: ReportedCells) -> Iterator[Finding]:
     """Yield a warning for each LUN whose rename waits somewhere."""
     waiting: dict[str, list[str]] = {}
+    kept: dict[str, str] = {}
     steps: dict[str, dict[str, list[str]]] = {}
     for change, node in _renamed_maps(renames, cells):
         if obstacles := node.obstacles(change.wwid, renames.next_name(change, node.name)):
             reasons = "; ".join(obstacle.reason for obstacle in obstacles)
-            waiting.setdefault(change.wwid, []).append(f"{node.name} keeps the name {map_name(node.maps, change.wwid)!r} ({reasons})")
+            kept[change.wwid] = map_name(node.maps, change.wwid)
+            waiting.setdefault(change.wwid, []).append(f"{node.name} keeps the name {kept[change.wwid]!r} ({reasons})")
             for obstacle in obstacles:
                 steps.setdefault(change.wwid, {}).setdefault(obstacle.step, []).append(node.name)
     for wwid, places in waiting.items():
-        message = f"LUN {wwid}: the rename will wait: {abbreviate_list(places, _MAX_LISTED)}"
-        yield finding_at("rename-waits", WWID_PREFIX + wwid, message, "alias", _joined_steps(steps[wwid]), Severity.WARNING)
+        message = "the rename will wait: {reasons}"
+        hint, listed = _joined_steps(steps[wwid]), abbreviate_list(places, _MAX_LISTED)
+        yield section_finding("rename-waits", WWID_PREFIX + wwid, message, "alias", hint, map=kept[wwid], reasons=listed)
 
 
 def _joined_steps(nodes_by_step: Mapping[str, Sequence[str]]) -> str:

@@ -10,9 +10,11 @@ from agent.edits.renames import NameChange, Renames, map_name, name_facts
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.multipath_map import MapDetail
+from apply.config.message_aliases import section_finding
 from apply.volumes.names.guests import GuestDisk, describe_disks, replacement_step
 from apply.volumes.names.model import Rename
-from store.codes.finding import Finding, finding_at
+from store.codes.entry import Severity
+from store.codes.finding import Finding
 from store.document import WWID_PREFIX
 from store.health.cells import AUDIT_FACTS
 from store.shell import shell_command
@@ -58,12 +60,15 @@ def guest_errors(renames: Renames, cells: ReportedCells, fresh: Collection[str])
             continue
         for rename in _renames_on(node, renames, cells):
             if disks := guests.disks(rename.wwid, rename.old):
-                message = f"LUN {rename.wwid}: the map must keep the name {rename.old!r}, because on {node}, {describe_disks(disks)}"
+                message = "the map must keep the name {map!r}, because on {node}, {reason}"
                 hint = replacement_step(rename, disks)
                 if not rename.new:
                     retire = shell_command("pathmesh", "lun", "retire", rename.wwid, "--dead", "--dry-run")
                     hint += f". If the array has removed the LUN, see `{retire}`"
-                errors.append(finding_at("guest-uses-name", WWID_PREFIX + rename.wwid, message, "alias", hint))
+                facts = {"map": rename.old, "node": node, "reason": describe_disks(disks)}
+                errors.append(
+                    section_finding("guest-uses-name", WWID_PREFIX + rename.wwid, message, "alias", hint, Severity.ERROR, **facts)
+                )
     return errors
 
 

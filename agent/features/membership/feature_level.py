@@ -72,8 +72,8 @@ def _unmanaged_map_remarks(options: set[str]) -> list[Finding]:
     if not options:
         return []
     names = abbreviate_list([name.replace("_", "-") for name in sorted(options)], 10)
-    message = f"these `defaults` options no longer apply to unmanaged maps: {names}"
-    return [finding_at("defaults-for-luns", DEFAULTS, message, severity=Severity.INFO)]
+    message = "these `defaults` options no longer apply to unmanaged maps: {options}"
+    return [finding_at("defaults-for-luns", DEFAULTS, message, severity=Severity.INFO, options=names)]
 
 
 def _task_remarks(current: int, target: int) -> list[Finding]:

@@ -26,6 +26,7 @@ _SAMPLE_LUNS = (
 )
 """Sample LUNs. A rule that matches all of them is assumed to match any LUN that no node has seen yet."""
 
+_MATCH = "this {criterion} rule blacklists the paths of {luns}"
 _MAX_LISTED = 3
 
 MatchInput = tuple[str, str, str]
@@ -122,21 +123,25 @@ def blacklisted_lun_problem(loss: BlacklistMatch) -> Finding:
         f"Narrow the rule, or add a {loss.rule.criterion} rule for these paths to "
         "blacklist_exceptions. An exception for the WWID has no effect, and one in a host's own file does not protect the other nodes"
     )
-    return problem_at("overrides-blacklist", loss.rule.statement, describe_blacklist_match(loss), hint)
+    return problem_at("overrides-blacklist", loss.rule.statement, _MATCH, hint, criterion=loss.rule.criterion, luns=_listed_luns(loss))
 
 
 def blacklisted_map_problem(loss: BlacklistMatch) -> Finding:
     """Return the problem for a rule that excludes unmanaged maps."""
-    message = f"{describe_blacklist_match(loss)}, which nodes use as unmanaged maps"
+    message = _MATCH + ", which nodes use as unmanaged maps"
     hint = f"Narrow the rule, or add a {loss.rule.criterion} rule for these paths to blacklist_exceptions"
-    return problem_at("overrides-blacklist", loss.rule.statement, message, hint)
+    return problem_at("overrides-blacklist", loss.rule.statement, message, hint, criterion=loss.rule.criterion, luns=_listed_luns(loss))
 
 
 def describe_blacklist_match(loss: BlacklistMatch) -> str:
     """Summarize which LUNs a rule excludes."""
+    return _MATCH.format(criterion=loss.rule.criterion, luns=_listed_luns(loss))
+
+
+def _listed_luns(loss: BlacklistMatch) -> str:
     listed = [f"{wwid} ({matched})" if matched else wwid for wwid, matched in sorted(loss.luns.items())[:_MAX_LISTED]]
     more = len(loss.luns) - len(listed)
-    return f"this {loss.rule.criterion} rule blacklists the paths of {', '.join(listed)}" + (f" and {more} more LUNs" if more else "")
+    return ", ".join(listed) + (f" and {more} more LUNs" if more else "")
 
 
 def unverifiable_rules(statements: Sequence[Statement]) -> Iterator[Finding]:

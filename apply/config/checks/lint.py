@@ -1,10 +1,11 @@
 """Advisory checks for questionable settings. They never reject an edit."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 
 from apply.config.backports import oldest_without_backport
 from apply.config.host_facts import NO_HOST_FACTS, HostFacts
+from apply.config.message_aliases import section_finding
 from apply.config.model import Lun, Model
 from apply.config.option_conflicts import SAN_PATH_ERR, fast_io_fail_conflict
 from apply.options.lookup import spelling_for_version
@@ -25,6 +26,8 @@ from store.shell import shell_command
 SHARED_KEY_REASON = "each node needs its own key, because fencing one node with a shared key cuts all nodes off from the LUN"
 KEY_PER_NODE_HINT = hint_for(SHARED_KEY)
 _PER_NODE_VALUES = (None, "file")
+_warning = partial(finding_at, severity=Severity.WARNING)
+_info = partial(finding_at, severity=Severity.INFO)
 
 
 def lint(model: Model) -> list[Finding]:
@@ -59,8 +62,8 @@ def _check_rename(old: Lun, new: Lun, hosts: HostFacts) -> Iterator[Finding]:
         reported = sorted({report.name for report in hosts.lun_reports(wwid)} - {"", new.alias})
         names = [old.alias] if old.alias else reported or [wwid]
         links = abbreviate_list([f"/dev/mapper/{name}" for name in names], 3)
-        message = f"LUN {wwid}: the map will be renamed, so references to {links} will stop working"
-        yield _warning("alias-changed", WWID_PREFIX + wwid, message, "alias", hint)
+        message = "the map will be renamed, so references to {links} will stop working"
+        yield section_finding("alias-changed", WWID_PREFIX + wwid, message, "alias", hint, links=links)
 
 
 def _check_removal(lun: Lun, hosts: HostFacts, keeping: Sequence[str]) -> Iterator[Finding]:
@@ -71,12 +74,12 @@ def _check_removal(lun: Lun, hosts: HostFacts, keeping: Sequence[str]) -> Iterat
     if lun.alias is None and not hosts.lun_reports(lun.wwid):
         return
     message = (
-        f"LUN {lun.wwid}: its multipath map is removed from each node as soon as it is unused there, "
-        f"together with /dev/mapper/{lun.alias or lun.wwid} and its links in /dev/disk/by-id"
+        "its multipath map is removed from each node as soon as it is unused there, together with {link} and its links in /dev/disk/by-id"
     )
     if keeping:
-        message += f". On {abbreviate_list(keeping, 5)}, the host's own find_multipaths applies, so the map may stay, named by its WWID"
-    yield _warning(MAP_REMOVED, WWID_PREFIX + lun.wwid, message, hint=hint_for(MAP_REMOVED))
+        message += ". On {nodes}, the host's own find_multipaths applies, so the map may stay, named by its WWID"
+    link, nodes = f"/dev/mapper/{lun.alias or lun.wwid}", abbreviate_list(keeping, 5)
+    yield section_finding(MAP_REMOVED, WWID_PREFIX + lun.wwid, message, hint=hint_for(MAP_REMOVED), link=link, nodes=nodes)
 
 
 def _check_adoption(lun: Lun, hosts: HostFacts) -> Iterator[Finding]:
@@ -89,10 +92,11 @@ def _check_adoption(lun: Lun, hosts: HostFacts) -> Iterator[Finding]:
     for name, nodes in sorted(nodes_by_name.items()):
         noun = "node" if len(nodes) == 1 else "nodes"
         message = (
-            f"LUN {lun.wwid}: the map {name!r} on {noun} {abbreviate_list(sorted(nodes), 5)} will be renamed to {wanted!r}. "
+            "the map {map!r} on " + noun + " {nodes} will be renamed to {new_name!r}. "
             "A node on which the map is in use does not apply the change, unless it has multipath.accept_renames"
         )
-        yield _warning("alias-changed", WWID_PREFIX + lun.wwid, message, "alias", keep_name_hint(lun.wwid, name, wanted))
+        hint, listed = keep_name_hint(lun.wwid, name, wanted), abbreviate_list(sorted(nodes), 5)
+        yield section_finding("alias-changed", WWID_PREFIX + lun.wwid, message, "alias", hint, map=name, nodes=listed, new_name=wanted)
 
 
 def keep_name_hint(wwid: str, name: str, wanted: str) -> str:
@@ -126,7 +130,7 @@ def check_unsupported_options(model: Model, hosts: HostFacts) -> list[Finding]:
                 if oldest != oldest_for_any_level(option.keyword):
                     message = f"node {node} has {option.name} only as a back-port, so the option is omitted there"
                     hint = f"To apply the option, run `pathmesh cluster level --raise {BACKPORTS_LEVEL}`"
-                problems.append(_warning("unsupported-option", key, message, option.name)._replace(advice=hint))
+                problems.append(_warning("unsupported-option", key, message, option.name, hint))
     return problems
 
 
@@ -147,11 +151,11 @@ def _lint_defaults(model: Model) -> Iterator[Finding]:
 def _lint_lun(lun: Lun, model: Model) -> Iterator[Finding]:
     key = WWID_PREFIX + lun.wwid
     if len(lun.wwid) > DM_WWID_LIMIT:
-        message = f"the WWID is longer than the device-mapper limit of {DM_WWID_LIMIT} characters"
-        yield _warning("wwid-too-long", key, message)
+        message = "the WWID is longer than the device-mapper limit of {limit} characters"
+        yield _warning("wwid-too-long", key, message, limit=DM_WWID_LIMIT)
     if lun.alias is not None and lun.alias[-1].isdigit():
-        message = f"alias {lun.alias!r} ends in a digit, so its partitions get a 'p' before their number"
-        yield _info("alias-digit", key, message, "alias")
+        message = "alias {alias!r} ends in a digit, so its partitions get a 'p' before their number"
+        yield _info("alias-digit", key, message, "alias", alias=lun.alias)
     yield from _check_queueing(key, lun.options.get("no_path_retry"), lun.options.get("features"), model.defaults.get("no_path_retry"))
     yield from _lint_section(key, lun.options, model.defaults)
     if lun.min_paths is not None or lun.expected_paths != "auto":
@@ -168,12 +172,12 @@ def _lint_section(key: str, own: Mapping[str, str], defaults: Mapping[str, str])
     prio = effective.get("prio", "alua")
     by_tpg = effective.get("path_grouping_policy") == "group_by_tpg"
     if by_tpg and prio != "alua" and {"path_grouping_policy", "prio"} & own.keys():
-        message = f"path-grouping-policy group_by_tpg requires prio alua, but prio is {prio}"
-        yield _warning("group-by-tpg", key, message, "path-grouping-policy")
+        message = "path-grouping-policy group_by_tpg requires prio alua, but prio is {prio}"
+        yield _warning("group-by-tpg", key, message, "path-grouping-policy", prio=prio)
     legacy = [name for name in SAN_PATH_ERR if own.get(name.replace("-", "_"), "no") != "no"]
     if legacy:
-        message = f"{', '.join(legacy)}: superseded by the marginal-path options"
-        yield _info("deprecated", key, message, legacy[0])
+        message = "{options}: superseded by the marginal-path options"
+        yield _info("deprecated", key, message, legacy[0], options=", ".join(legacy))
     if "max_sectors_kb" in own:
         message = "with multipath-tools 0.9.9 and later, max-sectors-kb takes effect only when a map is created"
         yield _info("max-sectors-kb", key, message, "max-sectors-kb")
@@ -192,16 +196,8 @@ def _check_queueing(key: str, retry: str | None, features: str | None, inherited
 
 def _check_min_paths(key: str, min_paths: int, expected: int | str) -> Iterator[Finding]:
     if isinstance(expected, int) and min_paths > expected:
-        message = f"min-paths {min_paths} is greater than expected-paths {expected}, so the LUN is always degraded"
-        yield _warning("min-paths", key, message, "min-paths")
-
-
-def _warning(code: str, key: str, message: str, option: str = "", hint: str = "") -> Finding:
-    return finding_at(code, key, message, option, hint, Severity.WARNING)
-
-
-def _info(code: str, key: str, message: str, option: str = "", hint: str = "") -> Finding:
-    return finding_at(code, key, message, option, hint, Severity.INFO)
+        message = "min-paths {min_paths} is greater than expected-paths {expected}, so the LUN is always degraded"
+        yield _warning("min-paths", key, message, "min-paths", min_paths=min_paths, expected=expected)
 
 
 def keyed_luns(model: Model) -> list[str]:
@@ -218,8 +214,8 @@ def check_shared_keys(model: Model) -> Iterator[Finding]:
     sections = (model.defaults, read_conf(model.overrides).merged("defaults"))
     in_defaults = any(section.get("reservation_key") not in _PER_NODE_VALUES for section in sections)
     if keyed or in_defaults:
-        where = "defaults" if in_defaults else f"LUN {abbreviate_list(keyed, 5)}"
+        title = "defaults" if in_defaults else "LUN {luns}"
         key = DEFAULTS if in_defaults else WWID_PREFIX + next(w for w, lun in model.luns.items() if (lun.alias or w) == keyed[0])
-        message = f"{where}: reservation-key is the same on all nodes, so fencing one node cuts all nodes off from the LUN"
+        message = title + ": reservation-key is the same on all nodes, so fencing one node cuts all nodes off from the LUN"
         hint = KEY_PER_NODE_HINT if in_defaults else hint_for(SHARED_KEY, LUN=keyed[0], MAP=keyed[0])
-        yield finding_at(SHARED_KEY, key, message, "reservation-key", hint, Severity.WARNING)
+        yield _warning(SHARED_KEY, key, message, "reservation-key", hint, luns=abbreviate_list(keyed, 5))

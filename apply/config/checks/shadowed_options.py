@@ -97,10 +97,12 @@ def _autodetected_problem(lun: Lun, array: ArrayModel, keyword: str, hosts: Host
     old_node = _node_without_detection(hosts, keyword)
     name, value = keyword.replace("_", "-"), lun.options[keyword]
     where = f" with multipath-tools 0.9.6 and later (node {old_node} has an older version)" if old_node else ""
-    message = f"{lun.alias or lun.wwid}: {name} {value} has no effect{where}, because {array.name} controls path usage through ALUA"
+    message = "{lun}: {setting} {value} has no effect{where}, because {array} controls path usage through ALUA"
     section = f"devices {{ device {{ vendor {quote(array.vendor)} product {quote(array.product)} {_DETECT_KEYWORDS[keyword]} no }} }}"
     hint = f"Remove the option, or disable the detection for all LUNs of this array model by adding this to the overrides: {section}"
-    return finding_at(DETECTED_ON_SOME if old_node else DETECTED_INSTEAD, WWID_PREFIX + lun.wwid, message, name, hint, Severity.WARNING)
+    code, key = DETECTED_ON_SOME if old_node else DETECTED_INSTEAD, WWID_PREFIX + lun.wwid
+    place = {"setting": name, "array": array.name, "where": where}
+    return finding_at(code, key, message, name, hint, Severity.WARNING, lun=lun.alias or lun.wwid, value=value, **place)
 
 
 def escalate_if_newly_set(problem: Finding, before: Document, after: Document) -> Finding:
@@ -125,8 +127,8 @@ def advise_defaults(model: Model, hosts: HostFacts) -> Iterator[Finding]:
             if shadowing or (not arrays and model.level >= DEFAULTS_PER_LUN_LEVEL):
                 yield _shadowed_problem(name, value, shadowing, _workaround_hint(keyword, value, detected=_BY_ALUA in shadowing.values()))
         elif precedence is Precedence.PORTS:
-            message = f"{name} {value} applies to all remote ports of a host, including those of its boot disk"
-            yield finding_at(ALL_PORTS, DEFAULTS, message, name, severity=Severity.INFO)
+            message = "{setting} {value} applies to all remote ports of a host, including those of its boot disk"
+            yield finding_at(ALL_PORTS, DEFAULTS, message, name, severity=Severity.INFO, setting=name, value=value)
 
 
 def defaults_needing_level(model: Model, hosts: HostFacts) -> Iterator[Finding]:
@@ -156,11 +158,11 @@ def _shadowing_value(model: Model, hosts: HostFacts, array: ArrayModel, keyword:
 
 def _shadowed_problem(name: str, value: str, shadowing: Mapping[str, str], hint: str) -> Finding:
     if not shadowing:
-        message = f"{name} {value} is only a default and does not apply to arrays for which multipath-tools has a built-in value"
-        return finding_at(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.INFO)
+        message = "{setting} {value} is only a default and does not apply to arrays for which multipath-tools has a built-in value"
+        return finding_at(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.INFO, setting=name, value=value)
     arrays = abbreviate_list([f"{array} ({array_value})" for array, array_value in shadowing.items()], 5)
-    message = f"{name} {value} is only a default, and these arrays keep their own value: {arrays}"
-    return finding_at(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.WARNING)
+    message = "{setting} {value} is only a default, and these arrays keep their own value: {arrays}"
+    return finding_at(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.WARNING, setting=name, value=value, arrays=arrays)
 
 
 def _workaround_hint(keyword: str, value: str, *, detected: bool) -> str:

@@ -5,6 +5,7 @@ from functools import lru_cache
 
 from apply.config.host_facts import HostFacts
 from apply.config.lun_names import WwidDigits, closest_name
+from apply.config.message_aliases import section_finding
 from apply.config.model import Model
 from apply.config.uid_attribute import UID_ATTRIBUTE_HINT, is_from_uid_attribute
 from apply.options.wwid_notations import interpret_wwid, naa_length_error
@@ -40,15 +41,13 @@ def check_unseen_luns(before: Document, after: Document, hosts: HostFacts) -> It
             hint = f"Did you mean {suggestion}, which is {state}?"
         if is_from_uid_attribute(as_wwn := f"0x{wwid[1:]}", visible):
             hint = f"A node has it as {as_wwn}, because of a changed `uid_attribute`. {UID_ATTRIBUTE_HINT}"
-        suffix = f"; {error}" if error else ""
-        yield finding_at(
-            LUN_NOT_SEEN, WWID_PREFIX + wwid, f"LUN {wwid} is not visible on any node{suffix}", hint=hint, severity=Severity.WARNING
-        )
+        message = "LUN {lun} is not visible on any node" + ("; {error}" if error else "")
+        yield finding_at(LUN_NOT_SEEN, WWID_PREFIX + wwid, message, hint=hint, severity=Severity.WARNING, lun=wwid, error=error)
     if len(unseen) > _MAX_LISTED:
-        message = (
-            f"{len(unseen) - _MAX_LISTED} more new LUNs are not visible on any node: {abbreviate_list(unseen[_MAX_LISTED:], _MAX_LISTED)}"
-        )
-        yield finding_at(LUN_NOT_SEEN, WWID_PREFIX.rstrip("/"), message, severity=Severity.WARNING)
+        message = "{count} more new LUNs are not visible on any node: {luns}"
+        more = unseen[_MAX_LISTED:]
+        luns = abbreviate_list(more, _MAX_LISTED)
+        yield finding_at(LUN_NOT_SEEN, WWID_PREFIX.rstrip("/"), message, severity=Severity.WARNING, count=len(more), luns=luns)
 
 
 def with_suggestions(problems: Iterable[Finding], hosts: HostFacts) -> Iterator[Finding]:
@@ -72,10 +71,10 @@ def check_mistyped_wwids(model: Model, hosts: HostFacts) -> Iterator[Finding]:
         if wwid in visible:
             continue
         suggestions = parsed.suggestions or parsed.wwids
-        message = f"LUN {wwid}: this is not the WWID of any disk{f': {parsed.error}' if parsed.error else ''}"
+        message = "this is not the WWID of any disk" + (": {error}" if parsed.error else "")
         add = f"Add the LUN as {' or '.join(suggestions)}" if suggestions else "Add the intended LUN"
         command = shell_command("pathmesh", "lun", "rm", wwid)
-        yield finding_at(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add}, then run `{command}`", severity=Severity.WARNING)
+        yield section_finding(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add}, then run `{command}`", error=parsed.error)
 
 
 @lru_cache(maxsize=1)

@@ -122,12 +122,12 @@ def _reword_removed_base(problem: Finding, before: Document, after: Document) ->
 
 
 def _base_in_use_problem(storage: str, base: str) -> Finding:
-    message = f"cannot remove {base}, because storage {storage} depends on it"
+    message = "cannot remove {base}, because storage {storage} depends on it"
     hint = (
         f"First give that storage another base. If none of its LUNs is needed, run `{shell_command('pathmesh', 'storage', 'rm', storage)}` "
         "instead. To combine that with the removal, run `pathmesh config edit`"
     )
-    return finding_at("broken-base", STORAGE_PREFIX + storage, message, "base", hint)
+    return finding_at("broken-base", STORAGE_PREFIX + storage, message, "base", hint, base=base, storage=storage)
 
 
 def _check_removed_luns(before: Document, after: Document, new: Model) -> Iterator[Finding]:
@@ -152,13 +152,12 @@ def _check_proxmox_storages(before: Document, after: Document, hosts: HostFacts)
         wwid = key.removeprefix(WWID_PREFIX)
         if wwid in storages:
             names = abbreviate_list(sorted(storages[wwid]), 4)
-            message = (
-                f"LUN {wwid} is being removed, but the Proxmox VE storage {names} is on it. The map will be removed as soon as it is unused"
-            )
+            message = "LUN {lun} is being removed, but the Proxmox VE storage {storages} is on it. "
+            message += "The map will be removed as soon as it is unused"
             hint = "Remove the storage in Proxmox VE first, or add the LUN again"
             if kept := sorted(still_needed.intersection(storages[wwid])):
                 hint = f"Take the LUN out of {abbreviate_list(kept, 4)} first, or add the LUN again. Keep that storage for its other LUNs"
-            yield finding_at("under-proxmox", key, message, hint=hint, severity=Severity.WARNING)
+            yield finding_at("under-proxmox", key, message, hint=hint, severity=Severity.WARNING, lun=wwid, storages=names)
 
 
 def _advice(model: Model, hosts: HostFacts, *, of_defaults: bool) -> list[Finding]:
@@ -194,7 +193,8 @@ def _check_lun_count(before: Document, after: Document) -> Finding | None:
     old, new = (sum(key.startswith(WWID_PREFIX) for key in document) for document in (before, after))
     if new <= max(MAX_WWIDS, old):
         return None
-    return finding_at("too-many-luns", WWID_PREFIX.rstrip("/"), f"the configuration has {new} LUNs, but the limit is {MAX_WWIDS}")
+    message = "the configuration has {count} LUNs, but the limit is {limit}"
+    return finding_at("too-many-luns", WWID_PREFIX.rstrip("/"), message, count=new, limit=MAX_WWIDS)
 
 
 def _text_size(document: Document) -> tuple[int, list[Finding]]:
@@ -216,7 +216,8 @@ def _check_limits(before: Document, after: Document) -> Iterator[Finding]:
     old_size, old_problems = _text_size(before)
     yield from (problem for problem in problems if problem not in old_problems)
     if size > max(MAX_CONFIG_BYTES, old_size):
-        yield finding_at("config-too-large", "config", f"the configuration has {size} bytes, but the limit is {MAX_CONFIG_BYTES}")
+        message = "the configuration has {size} bytes, but the limit is {limit}"
+        yield finding_at("config-too-large", "config", message, size=size, limit=MAX_CONFIG_BYTES)
 
 
 def has_errors(problems: list[Finding]) -> bool:

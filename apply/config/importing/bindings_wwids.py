@@ -94,8 +94,8 @@ def nothing_to_import(notes: Sequence[Finding]) -> list[Finding]:
     if "import-unseen" in codes:
         reasons.append("LUNs that no node sees")
         steps.append("Run `pathmesh lun scan` to list the LUNs that you can add")
-    message = f"there is nothing to import: the only new entries are {' and '.join(reasons)}"
-    return [finding_at(notes[0].code, "", message, hint=". ".join(steps))]
+    message = "there is nothing to import: the only new entries are {entries}"
+    return [finding_at(notes[0].code, "", message, hint=". ".join(steps), entries=" and ".join(reasons))]
 
 
 def _note_unseen(imported: ImportedFile, wwid: str, position: Statement, command: str, digits: WwidDigits) -> None:

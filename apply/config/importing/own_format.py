@@ -30,13 +30,14 @@ class ImportedSections:
         """Yield a note on the sections of the document that the file does not mention."""
         rest = [key.removeprefix(WWID_PREFIX) for key in config_keys(document) if key not in changes]
         if rest:
-            message = f"sections that the file does not mention are kept: {abbreviate_list(rest, 3)}"
+            message = "sections that the file does not mention are kept: {sections}"
             yield finding_at(
                 "import-stays",
                 "",
                 message,
                 hint="To replace the whole configuration, run `pathmesh config apply FILE`",
                 severity=Severity.INFO,
+                sections=abbreviate_list(rest, 3),
             )
 
 
@@ -52,16 +53,17 @@ def merge_into_document(sections: Document, document: Document) -> tuple[Changes
         existing, mentioned = document.get(key, {}), set(map(normalize_option_name, options))
         others = {name: value for name, value in existing.items() if name not in mentioned}
         if others and key.startswith(STORAGE_PREFIX) and options.get("type") != existing.get("type"):
-            message = f"storage {key.removeprefix(STORAGE_PREFIX)} changes its type and loses these options: {', '.join(sorted(others))}"
-            notes.append(finding_at("import-replaces", key, message, severity=Severity.WARNING))
+            message = "storage {storage} changes its type and loses these options: {options}"
+            storage, lost = key.removeprefix(STORAGE_PREFIX), ", ".join(sorted(others))
+            notes.append(finding_at("import-replaces", key, message, severity=Severity.WARNING, storage=storage, options=lost))
             others = {}
         elif others:
             preserved.append(f"{key.removeprefix(WWID_PREFIX)} ({', '.join(sorted(others))})")
         changes[key] = {**others, **options}
     if preserved:
-        message = f"options that the file does not mention are kept: {abbreviate_list(preserved, 3)}"
+        message = "options that the file does not mention are kept: {options}"
         hint = "To remove options, run `pathmesh config edit` on this node"
-        notes.append(finding_at("import-keeps", "", message, hint=hint, severity=Severity.INFO))
+        notes.append(finding_at("import-keeps", "", message, hint=hint, severity=Severity.INFO, options=abbreviate_list(preserved, 3)))
     return changes, notes
 
 

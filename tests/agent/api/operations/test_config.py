@@ -151,7 +151,7 @@ def test_a_refused_edit_lists_all_problems(api: Any) -> None:
     )
     assert {p["option"] for p in found["problems"]} == set(options)
     for problem in found["problems"]:
-        assert problem.keys() == {"code", "key", "option", "message", "hint", "severity"}
+        assert problem.keys() == {"code", "key", "option", "message", "hint", "severity", "steps", "parameters"}
         assert problem["key"] == f"wwid/{WWID}" and problem["severity"] == "error" and problem["message"]
     assert "and 3 more" in found["detail"]
     assert api.digest() == before
@@ -344,7 +344,7 @@ def test_reads_show_the_problems_of_the_document(api: Any) -> None:
     document = api.get("/v1/config")
     assert document["conflicts"] == []
     for problem in document["problems"]:
-        assert problem.keys() == {"code", "key", "option", "message", "hint", "severity"}
+        assert problem.keys() == {"code", "key", "option", "message", "hint", "severity", "steps", "parameters"}
     assert api.get("/v1/status")["config"]["problems"] == document["problems"]
 
 
