@@ -22,7 +22,7 @@ from urllib.parse import unquote_to_bytes
 from store.document import DEFAULTS, FALSE_WORDS, STORAGE_PREFIX, TRUE_WORDS, WWID_PREFIX, Document, Options, config_keys, parse_bool
 from store.errors import UsageError
 from store.limits import limit
-from store.text_decoding import InvalidText, Issue, is_visible_char
+from store.text_decoding import BadLine, InvalidText, is_visible_char
 
 DEFAULTS_ID = "global"
 MAX_CONFIG_BYTES = limit("config_bytes")
@@ -90,8 +90,8 @@ class ParsedConfig:
     """The result of parsing. Any `issues` make the text unusable. `notes` describe how lenient parsing handled irregularities."""
 
     sections: tuple[Section, ...]
-    issues: tuple[Issue, ...]
-    notes: tuple[Issue, ...] = ()
+    issues: tuple[BadLine, ...]
+    notes: tuple[BadLine, ...] = ()
 
 
 def parse(text: str, *, lenient: bool = False) -> ParsedConfig:
@@ -128,8 +128,8 @@ class _Parser:
 
     lenient: bool
     sections: dict[str, Section] = field(default_factory=dict)
-    issues: list[Issue] = field(default_factory=list)
-    notes: list[Issue] = field(default_factory=list)
+    issues: list[BadLine] = field(default_factory=list)
+    notes: list[BadLine] = field(default_factory=list)
     wwid_count: int = 0
     in_section: bool = False
     """True until an empty line ends the latest section."""
@@ -148,14 +148,14 @@ class _Parser:
         A line that disables a section is never ignored, because that would enable the section.
         """
         if not self.lenient or ("ignored" in handling and _DISABLES.match(self.current_line)):
-            self.issues.append(Issue(line, problem))
+            self.issues.append(BadLine(line, problem))
         elif len(self.notes) < MAX_ISSUES:
-            self.notes.append(Issue(line, f"{problem}: {handling}"))
+            self.notes.append(BadLine(line, f"{problem}: {handling}"))
 
     def split_lines(self, text: str) -> list[str]:
         """Split the text into lines without line ends. Return no lines if the text is too large."""
         if len(text) > MAX_CONFIG_BYTES or len(text.encode(errors="surrogatepass")) > MAX_CONFIG_BYTES:
-            self.issues.append(Issue(1, f"the text is larger than {MAX_CONFIG_BYTES} bytes"))
+            self.issues.append(BadLine(1, f"the text is larger than {MAX_CONFIG_BYTES} bytes"))
             return []
         lines = text.split("\n")
         return lines[:-1] if lines[-1] == "" else lines
@@ -205,9 +205,9 @@ class _Parser:
             self.parse_property(number, f" {line}")
             return
         if _MERGE_MARKER.fullmatch(line):
-            self.issues.append(Issue(number, f"{_quote(line)}: unresolved merge conflict"))
+            self.issues.append(BadLine(number, f"{_quote(line)}: unresolved merge conflict"))
         elif self.lenient and re.match(r"(?:wwid|defaults)\b", line):
-            self.issues.append(Issue(number, problem))
+            self.issues.append(BadLine(number, problem))
         else:
             self.record_deviation(number, problem, "ignored, including the indented lines below it")
         self.current = None
@@ -224,7 +224,7 @@ class _Parser:
         elif section.type == "wwid":
             self.wwid_count += 1
             if self.wwid_count == MAX_WWIDS + 1:
-                self.issues.append(Issue(number, f"more than {MAX_WWIDS} wwid sections"))
+                self.issues.append(BadLine(number, f"more than {MAX_WWIDS} wwid sections"))
         self.sections[section.key] = section
 
     def parse_property(self, number: int, line: str) -> None:
@@ -251,7 +251,7 @@ class _Parser:
             return
         if self.current is None:
             if _DISABLES.match(line):
-                self.issues.append(Issue(number, f"{_quote(line.strip(_BLANKS))}: it is unclear which section this disables"))
+                self.issues.append(BadLine(number, f"{_quote(line.strip(_BLANKS))}: it is unclear which section this disables"))
             return
         key, value = _split_property(match[1], match[2])
         if key in self.current.option_lines:
@@ -278,7 +278,7 @@ class _Parser:
         if key == "disable":
             disabled = parse_bool(value)
             if disabled is None:
-                self.issues.append(Issue(number, f"'disable' must have no value, 0 or 1, not {_quote(value)}"))
+                self.issues.append(BadLine(number, f"'disable' must have no value, 0 or 1, not {_quote(value)}"))
             if not disabled:
                 return
             value = "1"
@@ -288,7 +288,7 @@ class _Parser:
             except UnicodeDecodeError:
                 self.record_deviation(number, "the comment's percent-encoding is not valid UTF-8", "left encoded")
         if len(value.encode()) > MAX_VALUE_BYTES:
-            self.issues.append(Issue(number, f"the value of {_quote(key)} is larger than {MAX_VALUE_BYTES} bytes"))
+            self.issues.append(BadLine(number, f"the value of {_quote(key)} is larger than {MAX_VALUE_BYTES} bytes"))
             return
         options[key] = value
 

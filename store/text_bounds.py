@@ -7,7 +7,7 @@ because its parsers soon raise RecursionError. `tomllib` does not recurse for do
 import re
 
 from store.limits import limit
-from store.text_decoding import InvalidText, Issue
+from store.text_decoding import BadLine, InvalidText
 
 _STRING = r'"(?:[^"\\\n]|\\.)*+"?'
 _TOML_TOKEN = re.compile(
@@ -18,7 +18,7 @@ _TOML_TOKEN = re.compile(
 def check_length(data: bytes, max_bytes: int) -> None:
     """Refuse more than `max_bytes` bytes. The caller reads `max_bytes + 1` bytes, so that an endless file is refused too."""
     if len(data) > max_bytes:
-        issue = Issue(data.count(b"\n", 0, max_bytes) + 1, f"the file is longer than {max_bytes:,} bytes, or never ends")
+        issue = BadLine(data.count(b"\n", 0, max_bytes) + 1, f"the file is longer than {max_bytes:,} bytes, or never ends")
         raise InvalidText([issue], hint="Check that this is the right file")
 
 
@@ -37,5 +37,5 @@ def check_toml_nesting(text: str) -> None:
             case "," | "=" | "\n":
                 dots = 0
         if max(brackets, dots) > max_depth:
-            issue = Issue(text.count("\n", 0, token.start()) + 1, f"values are nested too deeply (more than {max_depth} levels)")
+            issue = BadLine(text.count("\n", 0, token.start()) + 1, f"values are nested too deeply (more than {max_depth} levels)")
             raise InvalidText([issue], hint="Check for missing closing brackets")

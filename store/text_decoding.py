@@ -28,21 +28,21 @@ _NON_ASCII_COMMENT = re.compile(rb"(?<![^\r\n])(?:\xef\xbb\xbf)*+[ \t]*+#[^\r\n\
 """A comment line with a byte that is not ASCII. Bytes next to a NUL belong to UTF-16, and do not match."""
 
 
-class Issue(NamedTuple):
-    """An error in a text. Line and column are 1-based, and column 0 means the whole line."""
+class BadLine(NamedTuple):
+    """An error in a text. Line and column are 1-based. Column 0 means the whole line, and line 0 the whole file."""
 
     line: int
     message: str
     column: int = 0
 
     def __str__(self) -> str:
-        return position_prefix(self.line, self.column) + self.message
+        return position_prefix(self.line, self.column) + self.message if self.line else self.message
 
 
 class InvalidText(UsageError):
     """The text cannot be used. `issues` lists all of its errors, sorted by line."""
 
-    def __init__(self, issues: Iterable[Issue], *, code: str = "invalid-text", hint: str = "") -> None:
+    def __init__(self, issues: Iterable[BadLine], *, code: str = "invalid-text", hint: str = "") -> None:
         self.issues = tuple(sorted(issues, key=lambda issue: issue.line))
         more = f" (and {len(self.issues) - 1} more)" if len(self.issues) > 1 else ""
         super().__init__(f"{self.issues[0]}{more}", code=code, hint=hint)
@@ -56,11 +56,11 @@ def decode_text(data: bytes) -> str:
     # rejects short files, and reads some passwords in UTF-8 as Windows-1252. So does a comment such as `# coding: cp1252`.
     match = from_bytes(data, cp_isolation=_ENCODINGS, steps=1, chunk_size=0, preemptive_behaviour=False).best()
     if match is None:
-        raise _malformed_error([Issue(1, "the file is neither UTF-8, Windows-1252 nor UTF-16 with a byte order mark")])
+        raise _malformed_error([BadLine(1, "the file is neither UTF-8, Windows-1252 nor UTF-16 with a byte order mark")])
     text = _BYTE_ORDER_MARKS.sub("", _normalise_line_ends(str(match)))
     if "\0" in text:
         line = text.count("\n", 0, text.index("\0")) + 1
-        raise _malformed_error([Issue(line, f"a NUL byte: {NOT_TEXT}")])
+        raise _malformed_error([BadLine(line, f"a NUL byte: {NOT_TEXT}")])
     return text
 
 
@@ -85,12 +85,12 @@ def check_controls(text: str) -> None:
         raise _malformed_error(issues)
 
 
-def _control_issues(text: str) -> Iterable[Issue]:
+def _control_issues(text: str) -> Iterable[BadLine]:
     for number, line in enumerate(text.split("\n"), start=1):
         is_comment = line.lstrip().startswith("#") and "\r" not in line  # a CR may hide the end of a comment
         if not is_comment and (control := _CONTROL.search(line)):
             name = "a CR within the line" if control[0] == "\r" else f"the control character 0x{ord(control[0]):02x}"
-            yield Issue(number, name, control.start() + 1)
+            yield BadLine(number, name, control.start() + 1)
 
 
 def is_visible_char(char: str) -> bool:
@@ -111,7 +111,7 @@ def _normalise_line_ends(text: str) -> str:
     return text if "\n" in text else text.replace("\r", "\n")
 
 
-def _malformed_error(issues: Iterable[Issue]) -> InvalidText:
+def _malformed_error(issues: Iterable[BadLine]) -> InvalidText:
     return InvalidText(issues, code="malformed", hint="Save the file as UTF-8 text")
 
 

@@ -19,7 +19,7 @@ from apply.options.portals import TARGET_NAME, canonical_portal
 from apply.options.values import split_list
 from store.limits import limit
 from store.shell import shell_command
-from store.text_decoding import NOT_TEXT, InvalidText, read_settings_text
+from store.text_decoding import NOT_TEXT, BadLine, InvalidText, read_settings_text
 
 MAX_CHAP_BYTES = 255
 """The longest name or password that open-iscsi can store (AUTH_STR_MAX_LEN, less the terminating NUL)."""
@@ -34,16 +34,6 @@ _TABLE_HEADER = re.compile(r"\s*\[{1,2}\s*([\w-]+)\s*\]{1,2}\s*(?:#.*)?")
 _ASSIGNMENT = re.compile(r"\s*([\w-]+)\s*=")
 _EXPECTED = "expected a name, `=` and a quoted string"
 _ERROR_LINE = re.compile(r"at line ([0-9]+)")
-
-
-class ChapFileIssue(NamedTuple):
-    """An error in the CHAP file. Line 0 refers to the file as a whole."""
-
-    line: int
-    message: str
-
-    def __str__(self) -> str:
-        return f"line {self.line}: {self.message}" if self.line else self.message
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +55,7 @@ class ChapFile:
     """The login credentials, by lower-case target name and portal."""
     discoveries: Mapping[str, ChapCredentials] = field(default_factory=dict)
     """The discovery credentials, by portal."""
-    errors: Sequence[ChapFileIssue] = ()
+    errors: Sequence[BadLine] = ()
 
     def login(self, target: str, portal: str) -> ChapCredentials | None:
         """Return the credentials for a target at a portal. Both must match."""
@@ -78,29 +68,27 @@ def read_chap_file(path: Path) -> ChapFile:
         with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:  # do not block on a FIFO
             status = os.fstat(file.fileno())
             if not stat.S_ISREG(status.st_mode):
-                return ChapFile(path, errors=[ChapFileIssue(0, "not a regular file")])
+                return ChapFile(path, errors=[BadLine(0, "not a regular file")])
             data = file.read(limit("chap_file_bytes") + 1)
     except FileNotFoundError:
         return ChapFile(path)
     except OSError as error:
-        return ChapFile(path, errors=[ChapFileIssue(0, error.strerror or "the file cannot be read")])
+        return ChapFile(path, errors=[BadLine(0, error.strerror or "the file cannot be read")])
     errors = list(_permission_errors(path, status))
     if len(data) > limit("chap_file_bytes"):
-        return ChapFile(path, errors=[*errors, ChapFileIssue(0, f"the file is larger than {limit('chap_file_bytes')} bytes")])
+        return ChapFile(path, errors=[*errors, BadLine(0, f"the file is larger than {limit('chap_file_bytes')} bytes")])
     parsed = parse_chap_file(path, data)
     return parsed if not errors else ChapFile(path, errors=[*errors, *parsed.errors])
 
 
-def _permission_errors(path: Path, status: os.stat_result) -> Iterator[ChapFileIssue]:
+def _permission_errors(path: Path, status: os.stat_result) -> Iterator[BadLine]:
     """Yield errors for an unsafe owner or mode. The group bits also reflect access that an ACL grants."""
     if status.st_uid not in (0, os.geteuid()):
         command = shell_command("chown", "root", path)
-        yield ChapFileIssue(0, f"the file is owned by user {status.st_uid} instead of root. Run `{command}` and change the passwords")
+        yield BadLine(0, f"the file is owned by user {status.st_uid} instead of root. Run `{command}` and change the passwords")
     if status.st_mode & 0o077:
         command = shell_command("chmod", "600", path)
-        yield ChapFileIssue(
-            0, f"the file is accessible to other users. Run `{command}`, and change the passwords if the file may have been read"
-        )
+        yield BadLine(0, f"the file is accessible to other users. Run `{command}`, and change the passwords if the file may have been read")
 
 
 def parse_chap_file(path: Path, data: bytes) -> ChapFile:
@@ -108,7 +96,7 @@ def parse_chap_file(path: Path, data: bytes) -> ChapFile:
     try:
         text = read_settings_text(data)
     except InvalidText as error:  # its message could reveal part of a password
-        return ChapFile(path, errors=[ChapFileIssue(issue.line, NOT_TEXT) for issue in error.issues])
+        return ChapFile(path, errors=[BadLine(issue.line, NOT_TEXT) for issue in error.issues])
     parser = _Parser()
     for table in _split_tables(text.split("\n"), parser.errors):
         parser.add_table(table)
@@ -125,23 +113,23 @@ class _Table(NamedTuple):
     assignments: list[tuple[int, str, list[str]]]
 
 
-def _split_tables(lines: Sequence[str], errors: list[ChapFileIssue]) -> list[_Table]:
+def _split_tables(lines: Sequence[str], errors: list[BadLine]) -> list[_Table]:
     tables: list[_Table] = []
     for number, line in enumerate(lines, start=1):
         head, assignment = _TABLE_HEADER.fullmatch(line), _ASSIGNMENT.match(line)
         if head is not None:
             if head[1] not in _NAMES:
-                errors.append(ChapFileIssue(number, "expected [[login]] or [[discovery]]"))
+                errors.append(BadLine(number, "expected [[login]] or [[discovery]]"))
             tables.append(_Table(head[1] if head[1] in _NAMES else "login", number, []))
         elif assignment is not None:
             if not tables:
-                errors.append(ChapFileIssue(number, "expected [[login]] or [[discovery]] before this line"))
+                errors.append(BadLine(number, "expected [[login]] or [[discovery]] before this line"))
                 tables.append(_Table("login", number, []))
             tables[-1].assignments.append((number, assignment[1], [line]))
         elif tables and tables[-1].assignments:
             tables[-1].assignments[-1][2].append(line)
         elif _has_content(line):
-            errors.append(ChapFileIssue(number, _EXPECTED))
+            errors.append(BadLine(number, _EXPECTED))
     return tables
 
 
@@ -166,7 +154,7 @@ class _Parser:
     def __init__(self) -> None:
         self.logins: dict[tuple[str, str], ChapCredentials] = {}
         self.discoveries: dict[str, ChapCredentials] = {}
-        self.errors: list[ChapFileIssue] = []
+        self.errors: list[BadLine] = []
         self._lines: dict[tuple[str, str], int] = {}
 
     def add_table(self, table: _Table) -> None:
@@ -202,7 +190,7 @@ class _Parser:
                 self.discoveries.update(dict.fromkeys(portals, chap))
 
     def _add_error(self, line: int, message: str) -> None:
-        self.errors.append(ChapFileIssue(line, message))
+        self.errors.append(BadLine(line, message))
 
     def _value(self, line: int, name: str, text: list[str]) -> object:
         """Return the assigned value, or None if it is invalid. A value may span several lines, or be followed by stray text."""

@@ -26,7 +26,7 @@ from store.document import WWID_PREFIX, Document
 from store.errors import UsageError, quote_for_message
 from store.limits import limit
 from store.shell import shell_command
-from store.text_decoding import InvalidText, Issue
+from store.text_decoding import BadLine, InvalidText
 
 _MAP_LINE = re.compile(r"(?:[a-z]+: )?(?:(\S+) \((\S+)\)|(\S+)) (?:dm-[0-9]+|undef)(?: .*)?")
 """The first line of a map: `NAME (WWID) dm-3 VENDOR,PRODUCT`, or `WWID dm-3 VENDOR,PRODUCT` if the map is named after its WWID."""
@@ -95,7 +95,7 @@ def _read_lsvdisk(text: str) -> Importer:
     volumes, parsed, luns = read_volumes(text), ImportedFile(), []
     hint = "Save the output of `lsvdisk -delim :` to a file, so that no line is wrapped or cut off"
     if not any(volume.uid for volume in volumes):
-        raise InvalidText([Issue(volumes[0].line if volumes else 1, "no row has a volume's name and its complete vdisk_UID")], hint=hint)
+        raise InvalidText([BadLine(volumes[0].line if volumes else 1, "no row has a volume's name and its complete vdisk_UID")], hint=hint)
     for volume in volumes:
         if not volume.uid:
             _note(parsed, "import-row", volume.line, "this line is skipped: it is incomplete, or its vdisk_UID is not valid", hint)
@@ -124,10 +124,10 @@ def read_table(text: str) -> Importer:
     rows = list(split_rows(lines, separator))
     data = [row for row in rows if row.is_data]
     if not data:
-        raise InvalidText([Issue(1, "the table contains no WWID")])
+        raise InvalidText([BadLine(1, "the table contains no WWID")])
     _check_count(data)
     if wide := next((row for row in data if len(row.cells) > limit("import_columns")), None):
-        raise InvalidText([Issue(wide.line, f"the row has more than {limit('import_columns')} columns")], hint="List one LUN per row")
+        raise InvalidText([BadLine(wide.line, f"the row has more than {limit('import_columns')} columns")], hint="List one LUN per row")
     header = _find_header(lines[: data[0].line - 1], separator, data)
     columns = choose_columns(header, data)
     _check_alignment(columns, data, separator)
@@ -163,7 +163,7 @@ def _read_volumes(listed: VolumeList) -> Importer:
 
 def _check_count(rows: Sequence[Row] | Sequence[ListedLun]) -> None:
     if len(rows) > (max_luns := limit("wwid_sections")):
-        issue = Issue(rows[max_luns].line, f"the list exceeds the limit of {max_luns} LUNs")
+        issue = BadLine(rows[max_luns].line, f"the list exceeds the limit of {max_luns} LUNs")
         raise InvalidText([issue], code="too-many-luns", hint="Remove the LUNs that the hosts do not need from the list")
 
 
@@ -211,7 +211,7 @@ def _importer(luns: Sequence[ListedLun], parsed: ImportedFile, *, known_only: bo
                 needs_match = known_only or _SERIAL.fullmatch(lun.wwid)
                 resolved.append(lun._replace(wwid=_match(lun.wwid, serials) if needs_match else _resolve(lun.wwid, known)))
             except UsageError as error:
-                errors.append(InvalidText([Issue(lun.line, error.message)], code=error.code, hint=error.hint))
+                errors.append(InvalidText([BadLine(lun.line, error.message)], code=error.code, hint=error.hint))
                 _note(imported, error.code, lun.line, f"this LUN is skipped: {error.message}", error.hint)
         if errors and not resolved:
             raise errors[0]

@@ -15,7 +15,7 @@ from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options, config_keys
 from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.section_config import DEFAULTS_ID, MAX_ISSUES, ParsedConfig, Section, parse, to_document
-from store.text_decoding import InvalidText, Issue
+from store.text_decoding import BadLine, InvalidText
 
 
 @dataclass(frozen=True)
@@ -79,12 +79,12 @@ def read_section_config(text: str) -> ImportedSections:
     return ImportedSections(sections, notes, section_positions(parsed.sections))
 
 
-def all_issues(parsed: ParsedConfig) -> list[Issue]:
+def all_issues(parsed: ParsedConfig) -> list[BadLine]:
     """Return all issues of a rejected text: its syntax errors, and the invalid values that would be reported next."""
     return [*parsed.issues, *islice(_bad_values(parsed.sections), MAX_ISSUES - len(parsed.issues))]
 
 
-def _bad_values(sections: tuple[Section, ...]) -> Iterator[Issue]:
+def _bad_values(sections: tuple[Section, ...]) -> Iterator[BadLine]:
     for section in sections:
         scope = Scope(section.type) if section.type in (Scope.DEFAULTS, Scope.WWID) else storage_scope(section.type)
         if scope is None:
@@ -93,7 +93,7 @@ def _bad_values(sections: tuple[Section, ...]) -> Iterator[Issue]:
             try:
                 normalize_option_value(scope, normalize_option_name(name), value)
             except UsageError as error:
-                yield Issue(section.option_lines.get(name, section.line), error.message)
+                yield BadLine(section.option_lines.get(name, section.line), error.message)
 
 
 def section_positions(sections: tuple[Section, ...]) -> dict[tuple[str, str], int]:

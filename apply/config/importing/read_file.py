@@ -28,7 +28,7 @@ from apply.syntax.storage_cfg import PROXMOX_TYPES as PROXMOX_TYPES
 from store.errors import UsageError, quote_for_message
 from store.limits import limit
 from store.replica.feature_level import MAX_LEVEL
-from store.text_decoding import InvalidText, Issue, check_controls
+from store.text_decoding import BadLine, InvalidText, check_controls
 
 _BLOCK = re.compile(r"^(?:[ \t]*multipath(?=[ \t{\r]|$)|wwid:)", re.MULTILINE)
 _WWID = re.compile(r"^[ \t]*wwid:?[ \t]+\"?([^\s\"]+)", re.MULTILINE)
@@ -192,4 +192,4 @@ def check_sections(text: str) -> None:
         # A valid file has two levels, so the section on the second level is the first that should have been closed.
         unclosed, too_deep = chains[0][1], chains[0][-1]
         hint = f"Check whether the section {quote_for_message(unclosed.keyword)} in line {unclosed.line} is missing its closing brace"
-        raise InvalidText([Issue(too_deep.line, f"sections are nested too deeply (more than {max_depth} levels)")], hint=hint)
+        raise InvalidText([BadLine(too_deep.line, f"sections are nested too deeply (more than {max_depth} levels)")], hint=hint)

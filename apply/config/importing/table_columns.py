@@ -20,7 +20,7 @@ from typing import NamedTuple
 from apply.config.importing.table_rows import Row
 from apply.options.wwid_notations import interpret_wwid, is_wwid_notation, resembles_wwid
 from store.errors import abbreviate_list, quote_for_message
-from store.text_decoding import InvalidText, Issue
+from store.text_decoding import BadLine, InvalidText
 
 _WWID_TITLE = re.compile(r"wwn|wwid|naa|eui|nguid|uid|worldwide")
 _PORT_TITLE = re.compile(r"wwpn|wwnn|pwwn|nwwn|port|host|initiator|target|hba")
@@ -111,7 +111,7 @@ def choose_columns(header: Row | None, data: Sequence[Row]) -> Columns:
 
 def ambiguous_table(line: int, reason: str, hint: str) -> InvalidText:
     """Return the error for a table that can be read in more than one way."""
-    return InvalidText([Issue(line, reason)], code="ambiguous-table", hint=hint)
+    return InvalidText([BadLine(line, reason)], code="ambiguous-table", hint=hint)
 
 
 def _wwid_column(header: Row | None, titles: Sequence[str], data: Sequence[Row]) -> int:
