@@ -19,7 +19,7 @@ from apply.config.message_aliases import section_finding
 from apply.volumes.activation.exclusive import ByLun, ExclusiveVolume, describe, elsewhere, prevention
 from apply.volumes.activation.guard import activation_in, danger, doubt
 from apply.volumes.activation.list_step import list_step
-from apply.volumes.names.model import Obstacle
+from apply.volumes.names.model import Blocker
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import TASK_PREFIXES, WWID_PREFIX, Changes, Document
@@ -146,7 +146,7 @@ def login_warnings(before: Document, changes: Changes, cells: ReportedCells) -> 
                 yield finding_at(WARNED, key, "after the login, {reason}", hint=risk.step, severity=Severity.WARNING, reason=risk.reason)
 
 
-def _unguarded(node: str, held: Collection[ExclusiveVolume], answer: LunInspection) -> Obstacle | None:
+def _unguarded(node: str, held: Collection[ExclusiveVolume], answer: LunInspection) -> Blocker | None:
     """Return the obstacle on a node without a prediction, unless its inspection rules the activation out. Such a node does not wait."""
     groups = answer.autoactivated_groups
     if answer.map_name and groups is not None:
@@ -156,7 +156,7 @@ def _unguarded(node: str, held: Collection[ExclusiveVolume], answer: LunInspecti
     if not held:
         return None
     step = f"{prevention(node, held)}. If the refusal stays, upgrade Pathmesh there"
-    return Obstacle(f"LVM may activate {describe(held)}, which loses data", step)
+    return Blocker(f"LVM may activate {describe(held)}, which loses data", step)
 
 
 async def _answers(inspect: Inspect, wwid: str, seconds: float) -> Answers:

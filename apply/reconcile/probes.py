@@ -11,7 +11,7 @@ from typing import Any, Generic, TypeVar
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.observation import Observation
 from apply.reconcile.plan import Decision, Plan, UsedMaps
-from apply.volumes.names.model import Obstacle, Rename, RenameVerdict
+from apply.volumes.names.model import Blocker, Rename, RenameVerdict
 from store.codes.finding import Finding
 from store.errors import UnavailableError
 
@@ -42,8 +42,8 @@ NEW_MAP_ERRORS: Probe[_Disks, Mapping[str, Finding]] = Probe("why LUNs with thes
 PATH_USERS: Probe[_Disks, Mapping[str, str]] = Probe("the units that a new map on these path devices would stop")
 BINDINGS: Probe[DaemonSnapshot, _Names] = Probe("the names that multipathd has generated")
 RENAME_VERDICTS: Probe[Collection[Rename], Mapping[str, RenameVerdict]] = Probe("what depends on the names of maps")
-POSSIBLE_ACTIVATION: Probe[Collection[str], Mapping[str, Obstacle]] = Probe("other nodes' volumes that LVM may activate")
-PROVEN_ACTIVATION: Probe[Collection[str], Mapping[str, Obstacle]] = Probe("other nodes' volumes that LVM would activate")
+POSSIBLE_ACTIVATION: Probe[Collection[str], Mapping[str, Blocker]] = Probe("other nodes' volumes that LVM may activate")
+PROVEN_ACTIVATION: Probe[Collection[str], Mapping[str, Blocker]] = Probe("other nodes' volumes that LVM would activate")
 OTHER_DEVICES: Probe[_Names, Mapping[str, Finding]] = Probe("the entries in /dev/mapper that occupy new names")
 BOOT_NAMES: Probe[_Names, Mapping[str, Finding]] = Probe("the names that the boot may need")
 REGISTERED_KEYS: Probe[Plan, list[Finding]] = Probe("the registered maps whose reservation key would change")

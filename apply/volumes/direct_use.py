@@ -6,7 +6,7 @@ from pathlib import Path
 from apply.volumes.in_use import first_use
 from apply.volumes.inventory.model import BlockDevice, UseKind
 from apply.volumes.inventory.reader import Inventory, describe_unread
-from apply.volumes.names.model import Obstacle
+from apply.volumes.names.model import Blocker
 from store.codes.host import UDEV_NOT_TOLD
 from store.errors import UnavailableError
 from store.threads import run_in_thread
@@ -28,7 +28,7 @@ def _direct_use(devices: Collection[str], root: Path) -> str:
     return f"its paths may be in use, and {describe_unread(inventory.unread)[0]}" if inventory.unread else ""
 
 
-async def open_paths(disks: Mapping[str, Collection[str]], root: Path) -> dict[str, Obstacle]:
+async def open_paths(disks: Mapping[str, Collection[str]], root: Path) -> dict[str, Blocker]:
     """Return the LUNs on which the kernel would allow a map although a path device has a user. `disks` and the result are by WWID.
 
     A mounted or held path does not count: the kernel refuses the map, and a boot disk gets one only if the allow-list has it at the next
@@ -37,7 +37,7 @@ async def open_paths(disks: Mapping[str, Collection[str]], root: Path) -> dict[s
     return await run_in_thread(_open_paths, disks, root)
 
 
-def _open_paths(disks: Mapping[str, Collection[str]], root: Path) -> dict[str, Obstacle]:
+def _open_paths(disks: Mapping[str, Collection[str]], root: Path) -> dict[str, Blocker]:
     inventory = Inventory(root)
     obstacles = {}
     for wwid, names in disks.items():
@@ -45,7 +45,7 @@ def _open_paths(disks: Mapping[str, Collection[str]], root: Path) -> dict[str, O
         if any(_is_claimed(inventory, device) for device in devices):
             continue
         if user := _first_user(inventory, devices):
-            obstacles[wwid] = Obstacle(user, STOP_USING)
+            obstacles[wwid] = Blocker(user, STOP_USING)
     return obstacles
 
 

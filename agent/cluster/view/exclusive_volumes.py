@@ -11,7 +11,7 @@ from apply.cells.audit.facts import read_facts
 from apply.cells.multipath_map import MapDetail
 from apply.health.nvme.luns import disk_cells
 from apply.volumes.activation.exclusive import ByLun, ExclusiveVolume, Kind, describe, elsewhere, prevention
-from apply.volumes.names.model import Obstacle
+from apply.volumes.names.model import Blocker
 from store.health.cells import AUDIT_FACTS, CellView
 
 FIRST_REPORTS_SECONDS = 10.0
@@ -32,7 +32,7 @@ def exclusive_volumes(cells: ReportedCells) -> ByLun:
     return by_lun
 
 
-def arrival_risks(cells: ReportedCells, nodes: Collection[str]) -> Iterator[Obstacle]:
+def arrival_risks(cells: ReportedCells, nodes: Collection[str]) -> Iterator[Blocker]:
     """Yield what LVM may activate on each of these nodes if a LUN appears there."""
     volumes = exclusive_volumes(cells)
     for node in sorted(nodes) if volumes else ():
@@ -40,7 +40,7 @@ def arrival_risks(cells: ReportedCells, nodes: Collection[str]) -> Iterator[Obst
         seen.update(wwid for wwid, cell in cells.maps(node).cells.items() if cell.state not in ("missing", "failed"))
         seen.update(cells.namespaces(node))
         if held := {volume for wwid, of_lun in elsewhere(volumes, node).items() if wwid not in seen for volume in of_lun}:
-            yield Obstacle(f"if its LUN appears on {node}, LVM may activate {describe(held)}, which loses data", prevention(node, held))
+            yield Blocker(f"if its LUN appears on {node}, LVM may activate {describe(held)}, which loses data", prevention(node, held))
 
 
 def subsystem_volumes(cells: ReportedCells, nqn: str, node: str, present: Collection[str]) -> set[ExclusiveVolume]:

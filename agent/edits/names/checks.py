@@ -17,7 +17,7 @@ from apply.config.message_aliases import section_finding
 from apply.volumes.names.filters import filter_obstacle
 from apply.volumes.names.guests import guest_obstacle
 from apply.volumes.names.md_members import md_obstacle
-from apply.volumes.names.model import Obstacle, Rename, step_for_tools
+from apply.volumes.names.model import Blocker, Rename, step_for_tools
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.codes.host import NAME_KEPT
@@ -55,7 +55,7 @@ class _Node:
     def _guests(self) -> NodeGuests:
         return NodeGuests(self._cells, self.name)
 
-    def guest_obstacle(self, rename: Rename) -> Obstacle | None:
+    def guest_obstacle(self, rename: Rename) -> Blocker | None:
         """Return why the node keeps a name for its guests, or None."""
         disks = self._guests.disks(rename.wwid, rename.old) if self._guests.keeps_names else []
         return guest_obstacle(rename, disks) if disks else None
@@ -73,7 +73,7 @@ class _Node:
             return self.kept[wwid].reason
         return next((f"it is mounted on {use.removeprefix('mount:')}" for use in self.uses(wwid) if use.startswith("mount:")), "")
 
-    def obstacles(self, wwid: str, new_name: str) -> list[Obstacle]:
+    def obstacles(self, wwid: str, new_name: str) -> list[Blocker]:
         """Return why a map would not get a new name. An empty step stands for the general advice."""
         rename = Rename(wwid, map_name(self.maps, wwid), new_name)
         by_md = md_obstacle(rename, self._facts.md_listings.get(wwid, ()))
@@ -81,7 +81,7 @@ class _Node:
         kept = self.kept.get(wwid) if wwid not in self._facts.obstacles else None
         # The step of a kept name is for an earlier rename, and the facts are newer.
         if not (kept and kept.step) and (reason := self.obstacle(wwid)):
-            obstacles.insert(0, Obstacle(reason, step_for_tools((self._facts.cluster_tools or {}).get(wwid, ()))))
+            obstacles.insert(0, Blocker(reason, step_for_tools((self._facts.cluster_tools or {}).get(wwid, ()))))
         return obstacles
 
     def why_name_stays(self, rename: Rename) -> str:
@@ -101,7 +101,7 @@ class _Node:
         postponed = postponed_removals(self._cells, self.name).get(wwid) if rename.is_removal else None
         return f"the node reports: {postponed.message}" if postponed else ""
 
-    def _filter_obstacle(self, rename: Rename) -> Obstacle | None:
+    def _filter_obstacle(self, rename: Rename) -> Blocker | None:
         if self._facts.filters is None:
             return None
         try:

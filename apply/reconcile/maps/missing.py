@@ -11,14 +11,14 @@ from apply.multipathd.topology import sanitize
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.sizes import sizes_differ
 from apply.volumes.direct_use import STOP_USING
-from apply.volumes.names.model import Obstacle
+from apply.volumes.names.model import Blocker
 from store.codes.finding import Finding
 from store.codes.host import WWID_CREATE_FAILED
 from store.document import keys_not_in
 
 DirectUse = Callable[[Collection[str]], Awaitable[str]]
 """A function that returns what uses one of the given path devices directly, or an empty string."""
-MapCheck = Callable[[Mapping[str, Collection[str]]], Awaitable[Mapping[str, Obstacle]]]
+MapCheck = Callable[[Mapping[str, Collection[str]]], Awaitable[Mapping[str, Blocker]]]
 """A function that gets the path devices of LUNs without a map, and returns why some must not get one now. Both are by WWID."""
 
 

@@ -31,7 +31,7 @@ from apply.reconcile.maps.drift import QUEUE_MODE_DRIFT, find_drift, has_stale_q
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
 from apply.reconcile.plan import Plan
-from apply.volumes.names.model import Obstacle
+from apply.volumes.names.model import Blocker
 from store.codes.finding import Finding
 from store.codes.host import RECONFIGURE_FAILED
 from store.codes.maps import MAP_DIFFERS
@@ -241,7 +241,7 @@ def _is_meant_to_queue(plan: Plan, live: DaemonSnapshot, wwid: str) -> bool:
     return setting == "queue" or (setting.isdecimal() and int(setting) > 0)
 
 
-def _drift_note(wwid: str, name: str, text: str, risk: Obstacle | None) -> Finding:
+def _drift_note(wwid: str, name: str, text: str, risk: Blocker | None) -> Finding:
     command = shell_command("multipathd", "reload", "map", name)
     hint = (
         f"When all paths work, run `{command}` on that node. If the queueing still differs, run `pathmesh apply --now` there. "

@@ -23,7 +23,7 @@ from apply.volumes.activation.exclusive import ExclusiveVolume, describe, preven
 from apply.volumes.activation.prediction import Elsewhere
 from apply.volumes.activation.volume_list import online_groups, read_present_list
 from apply.volumes.lvm import Lvm
-from apply.volumes.names.model import Obstacle
+from apply.volumes.names.model import Blocker
 from store.errors import UnavailableError
 from store.threads import run_in_thread
 
@@ -48,7 +48,7 @@ class ActivationGuard:
     root: Path = Path("/")
     programs: ProgramRunner | None = None
 
-    async def of_maps(self, wwids: Collection[str]) -> dict[str, Obstacle]:
+    async def of_maps(self, wwids: Collection[str]) -> dict[str, Blocker]:
         """Return why the maps of these LUNs must not be renamed, resized or reloaded now, by WWID."""
         obstacles = {}
         for wwid, held in (await self._exposed_by_reports(wwids)).items():
@@ -59,7 +59,7 @@ class ActivationGuard:
                 obstacles[wwid] = obstacle
         return obstacles
 
-    async def proven(self, wwids: Collection[str]) -> dict[str, Obstacle]:
+    async def proven(self, wwids: Collection[str]) -> dict[str, Blocker]:
         """Like `of_maps`, for a step that goes on if LVM cannot be asked, such as a new map."""
         obstacles = {}
         for wwid, held in (await self._exposed_by_reports(wwids)).items():
@@ -67,7 +67,7 @@ class ActivationGuard:
                 obstacles[wwid] = obstacle
         return obstacles
 
-    async def risks(self, wwids: Collection[str]) -> dict[str, Obstacle]:
+    async def risks(self, wwids: Collection[str]) -> dict[str, Blocker]:
         """Return what an event that nothing may delay could activate on these LUNs, by WWID. No disk is read."""
         exposed = await self._exposed(wwids)
         entries = None
@@ -77,7 +77,7 @@ class ActivationGuard:
         risks = {}
         for wwid, held in exposed.items():
             if listed := [volume for volume in held if entries is None or _may_match(entries, volume)]:
-                risks[wwid] = Obstacle(f"LVM may activate {describe(listed)}", prevention(self.node, listed))
+                risks[wwid] = Blocker(f"LVM may activate {describe(listed)}", prevention(self.node, listed))
         return risks
 
     async def _exposed_by_reports(self, wwids: Collection[str]) -> Mapping[str, list[ExclusiveVolume]]:
@@ -99,20 +99,20 @@ def activation_in(inspection: LunInspection) -> Activation:
     return inspection.activation or Activation(unknown=next(iter(inspection.unknown), "the inspection has failed"))
 
 
-def danger(node: str, held: Collection[ExclusiveVolume], activation: Activation) -> Obstacle | None:
+def danger(node: str, held: Collection[ExclusiveVolume], activation: Activation) -> Blocker | None:
     """Return the obstacle if a node would activate one of the volumes that others have active."""
     endangered = [volume for volume in held if volume.name in activation.endangered]
     if not endangered:
         return None
-    return Obstacle(f"LVM would activate {describe(endangered)}, which loses data", prevention(node, endangered, activation.volume_list))
+    return Blocker(f"LVM would activate {describe(endangered)}, which loses data", prevention(node, endangered, activation.volume_list))
 
 
-def doubt(node: str, held: Collection[ExclusiveVolume], activation: Activation) -> Obstacle | None:
+def doubt(node: str, held: Collection[ExclusiveVolume], activation: Activation) -> Blocker | None:
     """Return the obstacle if it is unknown whether a node would activate one of these volumes."""
     if not held or not activation.unknown:
         return None
     step = f"Remove that cause on {node}"
-    return Obstacle(f"LVM may activate {describe(held)}, and cannot be asked: {activation.unknown}", step)
+    return Blocker(f"LVM may activate {describe(held)}, and cannot be asked: {activation.unknown}", step)
 
 
 def _may_match(entries: Collection[str], volume: ExclusiveVolume) -> bool:

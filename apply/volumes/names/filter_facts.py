@@ -15,7 +15,7 @@ from apply.volumes.inventory.model import BlockDevice
 from apply.volumes.lvm_patterns import FILTERS, action_for
 from apply.volumes.lvm_settings import parse_settings
 from apply.volumes.names.filters import affected_devices, filter_obstacle, fixed_actions, uuid_link
-from apply.volumes.names.model import Obstacle, Rename
+from apply.volumes.names.model import Blocker, Rename
 from apply.volumes.names.users import STABLE_LINK, NameUsers
 from apply.volumes.signatures import read_signatures
 from store.errors import UnavailableError
@@ -54,7 +54,7 @@ def filtered_devices(filters: LvmFilters, users: NameUsers, wwid: str) -> list[F
     return [_describe(filters, users, device) for device in users.devices_of(wwid)]
 
 
-async def find_filter_obstacle(filters: LvmFilters, users: NameUsers, rename: Rename, programs: ProgramRunner | None) -> Obstacle | None:
+async def find_filter_obstacle(filters: LvmFilters, users: NameUsers, rename: Rename, programs: ProgramRunner | None) -> Blocker | None:
     """Return why the filters forbid a rename, or None.
 
     udev does not notice a physical volume that another host has created. If the name of a seemingly empty device matters, its

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from apply.cells.map_names import Content, FilteredDevice, LvmFilters
 from apply.volumes.lvm_patterns import Action, action_for
-from apply.volumes.names.model import Obstacle, Rename
+from apply.volumes.names.model import Blocker, Rename
 
 _GENERATED_NAME = "mpathz"
 _UUID_LINK = "/dev/disk/by-id/dm-uuid-"
@@ -41,13 +41,13 @@ def affected_devices(filters: LvmFilters, rename: Rename, devices: Iterable[Filt
     return affected
 
 
-def filter_obstacle(filters: LvmFilters, rename: Rename, devices: Sequence[FilteredDevice]) -> Obstacle | None:
+def filter_obstacle(filters: LvmFilters, rename: Rename, devices: Sequence[FilteredDevice]) -> Blocker | None:
     """Return why LVM's filters forbid a rename, or None. `devices` are the map and its partitions. Raises ValueError."""
     affected = sorted(affected_devices(filters, rename, devices), key=lambda device: device.content != Content.VOLUME)
     if not affected:
         return None
     if filters.unknown:
-        return Obstacle(f"LVM's filters are unknown ({filters.unknown})", f"Correct LVM's settings in /etc/lvm. {_APPLY}")
+        return Blocker(f"LVM's filters are unknown ({filters.unknown})", f"Correct LVM's settings in /etc/lvm. {_APPLY}")
     first = affected[0]
     is_visible = _passes(filters, first, first.name)
     alike = [device for device in devices if _passes(filters, device, device.name) == is_visible]
@@ -63,12 +63,12 @@ def filter_obstacle(filters: LvmFilters, rename: Rename, devices: Sequence[Filte
     is_certain = first.content == Content.VOLUME
     volume = f"the physical volume on {first.name}" if is_certain else f"a physical volume on {first.name}, if there is one"
     if is_visible:
-        return Obstacle(f"LVM's {settings} would then hide {volume}", f"Put {accept} {place}. {_APPLY}")
+        return Blocker(f"LVM's {settings} would then hide {volume}", f"Put {accept} {place}. {_APPLY}")
     # One accepted name outweighs a rejected link, so the new names need a rule too.
     new_names = [name for device in changed for name in _names(filters, device, _next_name(rename, device))]
     reject = _rule(Action.REJECT, [*_lun_expressions(filters, rename, changed, partitions), *map(_literal, new_names)])
     step = f"To keep it hidden, put {reject} {place}. If this host is meant to use it, put {accept} there instead. {_APPLY}"
-    return Obstacle(f"LVM's {settings} would no longer hide {volume}", step)
+    return Blocker(f"LVM's {settings} would no longer hide {volume}", step)
 
 
 def _next_name(rename: Rename, device: FilteredDevice) -> str:

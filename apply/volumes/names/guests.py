@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from apply.volumes.names.filters import uuid_link
-from apply.volumes.names.model import Obstacle, Rename
+from apply.volumes.names.model import Blocker, Rename
 from store.errors import abbreviate_list
 
 _MAX_LISTED = 8
@@ -27,14 +27,14 @@ class GuestDisks(NamedTuple):
     unknown: str = ""
 
 
-def guest_obstacle(rename: Rename, disks: Sequence[GuestDisk]) -> Obstacle:
+def guest_obstacle(rename: Rename, disks: Sequence[GuestDisk]) -> Blocker:
     """Return the obstacle for the `disks` that have a map's old name."""
-    return Obstacle(describe_disks(disks), f"{replacement_step(rename, disks)}. {_APPLY}")
+    return Blocker(describe_disks(disks), f"{replacement_step(rename, disks)}. {_APPLY}")
 
 
-def unknown_guests_obstacle(cause: str) -> Obstacle:
+def unknown_guests_obstacle(cause: str) -> Blocker:
     """Return the obstacle for a host whose guests cannot be read."""
-    return Obstacle(f"a guest may use the name ({cause})", f"Make the guests' configurations readable. {_APPLY}")
+    return Blocker(f"a guest may use the name ({cause})", f"Make the guests' configurations readable. {_APPLY}")
 
 
 def describe_disks(disks: Sequence[GuestDisk]) -> str:

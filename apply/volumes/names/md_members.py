@@ -10,13 +10,13 @@ from apply.cells.map_names import NAME_PREFIXES, MdListing
 from apply.multipathd.topology import sanitize
 from apply.volumes.names.filters import next_device_name, uuid_link
 from apply.volumes.names.mdadm_conf import ConfLine, listed_devices, matching_pattern, scanned_patterns
-from apply.volumes.names.model import Obstacle, Rename
+from apply.volumes.names.model import Blocker, Rename
 from apply.volumes.names.users import STABLE_LINK, NameUsers
 
 _APPLY = "If the initramfs has a copy of the file, update it. Then run `pathmesh apply --now` on that node"
 
 
-def md_obstacle(rename: Rename, listings: Iterable[MdListing]) -> Obstacle | None:
+def md_obstacle(rename: Rename, listings: Iterable[MdListing]) -> Blocker | None:
     """Return why mdadm's files forbid a rename, or None."""
     for listing in listings:
         paths = _named_paths(listing.name)
@@ -28,10 +28,10 @@ def md_obstacle(rename: Rename, listings: Iterable[MdListing]) -> Obstacle | Non
             after = matching_pattern(listing.patterns, _named_paths(next_device_name(rename, listing.name, listing.partition)))
         if before and not after:
             step = f"Add {uuid_link(rename.wwid, listing.partition)} to the devices in that line of {listing.file}. {_APPLY}"
-            return Obstacle(f"the md array finds its member {listing.name} only as {before} in {listing.file}", step)
+            return Blocker(f"the md array finds its member {listing.name} only as {before} in {listing.file}", step)
         if after and not before:
             step = f"Narrow that pattern. If this host is meant to assemble the array, add {uuid_link(rename.wwid, listing.partition)}"
-            return Obstacle(
+            return Blocker(
                 f"the host would then assemble an md array from {listing.name}, which would match {after} in {listing.file}",
                 f"{step}. {_APPLY}",
             )

@@ -20,8 +20,8 @@ class Rename(NamedTuple):
         return self.is_quick and not self.new
 
 
-class Obstacle(NamedTuple):
-    """A reason to keep a name, as a clause that follows "because", and the step that removes it."""
+class Blocker(NamedTuple):
+    """A reason to withhold a rename or an activation, as a clause that follows "because", and the step that removes it."""
 
     reason: str
     step: str

@@ -15,7 +15,7 @@ from apply.reconcile.desired import DesiredState
 from apply.reconcile.host import ReconcileHost
 from apply.reconcile.reconciler import Reconciler
 from apply.volumes.activation.guard import ActivationGuard
-from apply.volumes.names.model import Obstacle, RenameVerdict
+from apply.volumes.names.model import Blocker, RenameVerdict
 from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
 
@@ -33,7 +33,7 @@ class OldHost(SimulatedHost):
         self.obstacles: dict[str, RenameVerdict] = {}
         self.filtered: dict[str, RenameVerdict] = {}
         """The verdicts that a quick check does not find."""
-        self.opened: dict[str, Obstacle] = {}
+        self.opened: dict[str, Blocker] = {}
         self.activation = ActivationGuard()
         self.renamed: list[tuple[str, str]] = []
         self.records = MemoryRecords()

@@ -7,7 +7,7 @@ import pytest
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
 from apply.files.find_multipaths import FindMultipaths
-from apply.volumes.names.model import Obstacle
+from apply.volumes.names.model import Blocker
 
 pytestmark = pytest.mark.anyio
 
@@ -15,7 +15,7 @@ A = "360014050000000000000000000000001"
 B = A[:-1] + "2"
 UNSEEN = A[:-1] + "3"
 LUNS = (Lun(A, alias="a"), Lun(B, alias="b"), Lun(UNSEEN, alias="c"))
-OBSTACLE = Obstacle("it would do harm", "Remove the cause")
+OBSTACLE = Blocker("it would do harm", "Remove the cause")
 
 
 @pytest.fixture
