@@ -99,11 +99,3 @@ def _ended(mount: BootMount, state: MountState, boot: BootState) -> BootMount:
     if was_intended:
         return replace(mount, disks=())
     return BootMount(mount.target, mount.luns, f"{boot.id}{OUTAGE_MARK}{boot.uptime:.0f}", awaited_in=boot.id)
-
-
-def decode_mounts(stored: bytes) -> list[BootMount]:
-    """Return the stored mounts, or none if the record is missing or damaged."""
-    try:
-        return msgspec.json.decode(stored, type=list[BootMount])
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        return []

@@ -15,11 +15,12 @@ A need that the current scan does not find again is kept or dropped:
 
 from collections.abc import Collection, Iterable
 from enum import StrEnum
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import msgspec
 from msgspec.structs import replace
 
+_Item = TypeVar("_Item")
 NEEDS_RECORD_KIND, NEEDS_RECORD = "needs", "node"
 
 
@@ -102,9 +103,9 @@ def _is_still_needed(need: Need, scan: Scan) -> bool:
     return is_absent_since_boot or need.source not in scan.existing
 
 
-def decode_needs(stored: bytes) -> list[Need]:
-    """Return the stored needs, or none if the record is missing or damaged."""
+def decode_list(stored: bytes, kind: type[list[_Item]]) -> list[_Item]:
+    """Return the needs, origins or mounts of a record, or none if the record is missing or damaged."""
     try:
-        return msgspec.json.decode(stored, type=list[Need])
+        return msgspec.json.decode(stored, type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return []

@@ -90,11 +90,3 @@ def _updated(origin: Origin | None, content: str, seen: Sighting, boot: str, is_
     if seen.used.issubset(origin.strayed) or seen.place != origin.place:
         return origin
     return replace(origin, boot=boot, strayed=tuple(sorted(seen.used.union(origin.strayed))))
-
-
-def decode_origins(stored: bytes) -> list[Origin]:
-    """Return the stored origins, or none if the record is missing or damaged."""
-    try:
-        return msgspec.json.decode(stored, type=list[Origin])
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        return []

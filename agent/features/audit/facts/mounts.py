@@ -49,7 +49,7 @@ from apply.volumes.boot.backing import Backing, Backings, lasting_name, native_w
 from apply.volumes.boot.entries import FSTAB, INITRAMFS_MOUNTS, BootEntry, is_unstable_name, present_device
 from apply.volumes.boot.iscsi_settings import ISCSI_BOOT_OPTIONS, read_kernel_options
 from apply.volumes.boot.login_owners import firmware_portals
-from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
+from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_list
 from apply.volumes.boot.units import Units
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.threads import run_in_thread
@@ -79,7 +79,7 @@ class MountReader:
             return MountFacts(exclusive=())
         if self._kernel_options is None:
             self._kernel_options = await read_kernel_options(self._root, self._programs)
-        needs = decode_needs((await self._host.records.load(NEEDS_RECORD_KIND)).get(NEEDS_RECORD, b""))
+        needs = decode_list((await self._host.records.load(NEEDS_RECORD_KIND)).get(NEEDS_RECORD, b""), list[Need])
         guests, guests_unknown = await read_boot_guests(self._host, self._programs)
         facts = await run_in_thread(self._facts, needs, guests, any(option in ISCSI_BOOT_OPTIONS for option in self._kernel_options))
         return replace(facts, guests_unknown=sanitize(guests_unknown) or facts.guests_unknown)

@@ -29,11 +29,11 @@ from apply.host.kernel import disks
 from apply.multipathd.topology import sanitize
 from apply.tasks.inspection.boot_files import Reference
 from apply.volumes.boot.backing import CLUSTER_FILE_SYSTEMS, Backings
-from apply.volumes.boot.boot_mounts import BOOT_MOUNTS_RECORD, BootMount, BootState, decode_mounts, updated_mounts
+from apply.volumes.boot.boot_mounts import BOOT_MOUNTS_RECORD, BootMount, BootState, updated_mounts
 from apply.volumes.boot.contents import find_contents
 from apply.volumes.boot.entries import present_device
-from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, Scan, decode_needs, updated_needs
-from apply.volumes.boot.origins import ORIGINS_RECORD, Origin, Sighting, decode_origins, updated_origins
+from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, Scan, decode_list, updated_needs
+from apply.volumes.boot.origins import ORIGINS_RECORD, Origin, Sighting, updated_origins
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.unmounts import Unmounts
 from store.codes.host import PROGRAM_FAILED
@@ -132,8 +132,8 @@ class NeededLunReader:
 
     async def _load(self) -> None:
         stored = defaultdict(bytes, await self._host.records.load(NEEDS_RECORD_KIND))
-        needs, origins = decode_needs(stored[NEEDS_RECORD]), decode_origins(stored[ORIGINS_RECORD])
-        self._memory = self._stored = _Memory(needs, origins, decode_mounts(stored[BOOT_MOUNTS_RECORD]))
+        needs, origins = decode_list(stored[NEEDS_RECORD], list[Need]), decode_list(stored[ORIGINS_RECORD], list[Origin])
+        self._memory = self._stored = _Memory(needs, origins, decode_list(stored[BOOT_MOUNTS_RECORD], list[BootMount]))
         self._is_loaded = True
 
     def _is_booting(self, uptime: float) -> bool:

@@ -16,7 +16,7 @@ from agent.host.readers.source import Source
 from apply.cells.audit.boot import NO_PARTITIONS, BootLunFacts
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.names import NameFacts, UsedName
-from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_needs
+from apply.volumes.boot.needs import NEEDS_RECORD, NEEDS_RECORD_KIND, Need, NeedKind, decode_list
 from scripts.golden.host.audit_mounts import FACTS, NEEDS
 from store.codes.audit.mounts import GUEST_DISK_UNSTABLE, MOUNT_SOURCE_WRONG, MOUNT_WITHOUT_NETDEV
 from store.health.cells import Cell
@@ -329,8 +329,8 @@ def test_the_released_formats_are_read():
     for facts in FACTS:
         cell = msgspec.msgpack.decode((directory / f"{facts.SUBJECT}.cell").read_bytes(), type=Cell)
         assert msgspec.json.encode(read_facts(cell, type(facts))) == msgspec.json.encode((facts, ""))
-    assert decode_needs((directory / "needs.record").read_bytes()) == NEEDS
-    assert decode_needs(b"\xff{") == []
+    assert decode_list((directory / "needs.record").read_bytes(), list[Need]) == NEEDS
+    assert decode_list(b"\xff{", list[Need]) == []
 
 
 async def test_a_label_with_a_space_is_found_under_udevs_name(host):

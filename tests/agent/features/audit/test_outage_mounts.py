@@ -8,7 +8,8 @@ import pytest
 from apply.cells.audit.mounts import OUTAGE_MARK
 from apply.host.kernel.system import device_mounts
 from apply.volumes.boot.backing import Backings
-from apply.volumes.boot.boot_mounts import decode_mounts
+from apply.volumes.boot.boot_mounts import BootMount
+from apply.volumes.boot.needs import decode_list
 from apply.volumes.unmounts import Unmounts
 from scripts.golden.host import after_boot
 from store.codes.audit.mounts import MOUNT_MISSING_AFTER_BOOT
@@ -177,5 +178,5 @@ async def test_a_volume_that_is_deactivated_right_after_its_unmount_is_no_outage
 
 
 def test_the_golden_record_is_read():
-    mounts = decode_mounts((Path(__file__).parents[3] / "data/golden/outage_mounts-1/mounts.record").read_bytes())
+    mounts = decode_list((Path(__file__).parents[3] / "data/golden/outage_mounts-1/mounts.record").read_bytes(), list[BootMount])
     assert mounts == after_boot.OUTAGE_MOUNTS and OUTAGE_MARK in mounts[1].boot

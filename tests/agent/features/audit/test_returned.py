@@ -16,8 +16,9 @@ from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.mounts import CopiedContent, MissingMount, NeededLunFacts, ReturnFacts
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.multipath_map import with_uses
-from apply.volumes.boot.boot_mounts import decode_mounts
-from apply.volumes.boot.origins import decode_origins
+from apply.volumes.boot.boot_mounts import BootMount
+from apply.volumes.boot.needs import decode_list
+from apply.volumes.boot.origins import Origin
 from apply.volumes.inventory.model import Process
 from apply.volumes.inventory.processes import Processes
 from apply.volumes.vg_health import VolumeHistory
@@ -309,7 +310,7 @@ def test_the_released_formats_are_read():
     directory = Path(__file__).parents[3] / "data/golden/after_boot-1"
     cell = msgspec.msgpack.decode((directory / "needed-luns.cell").read_bytes(), type=Cell)
     assert msgspec.json.encode(read_facts(cell, NeededLunFacts)) == msgspec.json.encode((after_boot.FACTS, ""))
-    assert decode_origins((directory / "origins.record").read_bytes()) == after_boot.ORIGINS
-    assert decode_mounts((directory / "mounts.record").read_bytes()) == after_boot.MOUNTS
+    assert decode_list((directory / "origins.record").read_bytes(), list[Origin]) == after_boot.ORIGINS
+    assert decode_list((directory / "mounts.record").read_bytes(), list[BootMount]) == after_boot.MOUNTS
     assert msgspec.json.decode((directory / "targets.record").read_bytes(), type=Targets) == after_boot.TARGETS
-    assert decode_origins(b"\xff{") == decode_mounts(b"\xff{") == []
+    assert decode_list(b"\xff{", list[Origin]) == decode_list(b"\xff{", list[BootMount]) == []
