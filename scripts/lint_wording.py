@@ -35,6 +35,8 @@ TYPOGRAPHY = {
     "agent/cli/terminal/output.py:printable": "escapes",
     "agent/cli/terminal/output.py:printable_line": "escapes",
     "store/wording.py": "capital letters and full stops",
+    "agent/web/static/typography.js": "capital letters and full stops",
+    "agent/web/static/widgets/command.js": "the markup of commands",
     "store/codes/hints.py:placeholders": "the markup of a template",
     "store/codes/hints.py:commands_in": "the markup of a template",
     "store/codes/hints.py:fill_placeholders": "the markup of a template",

@@ -36,6 +36,7 @@ from apply.cells.situations import split_cell
 from apply.options.wwid import device_path
 from gossip.runner import boottime_ms
 from store.codes.entry import Severity
+from store.codes.finding import decode_note
 from store.codes.table import needs_action
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, CellView
 from store.health.matrix import Freshness, Row, count_states
@@ -192,6 +193,7 @@ def node_json(node: Node, name: str) -> NodeJson:
         "apply": apply if is_fresh else {**apply, "state": "unknown", "errors": [], "notes": []},
         "cells": view.matrix.map_counts(name),
         "notes": facts.notes,
+        "note_codes": [decode_note(note).code for note in facts.notes],
         "direct_disks": {"complete": is_fresh and direct.complete, "disks": msgspec.to_builtins(list(direct.disks))},
     }
     if not is_fresh:

@@ -275,6 +275,7 @@ def test_hostile_names_are_text_and_take_no_room_of_others(cluster: Any, visit: 
             "daemon": HOSTILE[0],
             "tools_version": HOSTILE[1],
             "notes": [HOSTILE[2]],
+            "note_codes": [HOSTILE[2]],
             "apply": one["apply"] | {"errors": [fault], "applied": HOSTILE[2]},
         }
         document["nodes"] += [bad | {"node": name} for name in HOSTILE]

@@ -110,6 +110,7 @@ def test_the_messages_of_a_node_have_the_severities_of_the_status(cluster: Clust
     errors = [{"code": code, "message": code, "severity": "error"} for code in ("write-failed", "map-at-risk")]
     body["nodes"][0]["apply"] |= {"errors": errors, "notes": [{"code": "prune-deferred", "message": "in use"}]}
     body["nodes"][0]["notes"] = ["boot-name: the alias is missing", "initramfs-stale"]
+    body["nodes"][0]["note_codes"] = ["boot-name", "initramfs-stale"]
     page = visit(cluster.nodes[0], "#/nodes", loses=True).page
     page.route("**/v1/nodes", lambda route: route.fulfill(json=body))
     page.reload()

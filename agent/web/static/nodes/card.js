@@ -82,7 +82,7 @@ export class NodeCard extends Expandable {
     const problems = [
       ...node.apply.errors.map((problem) => ({ ...problem, state: applyErrorState(problem) })),
       ...node.apply.notes.map((problem) => ({ ...problem, state: problem.code === "find-multipaths-host" ? "healthy" : noteState(problem.code) })),
-      ...node.notes.map((code) => ({ code, message: codeMessage(code), hint: "", since: "", count: 1, state: noteState(code.split(": ")[0]) })),
+      ...node.notes.map((note, index) => ({ code: note, message: codeMessage(note), state: noteState(node.note_codes[index]) })),
     ];
     this.errors.hidden = problems.length === 0;
     syncChildren(this.errors, problems, ({ state, code, message }) => `${state} ${code} ${message}`,
@@ -91,7 +91,7 @@ export class NodeCard extends Expandable {
         const [icon, description, when] = item.children;
         for (const element of [item, icon]) attr(element, "data-state", isReachable(node) ? problem.state : "unknown");
         messageText(description.firstElementChild, problem.message === problem.code ? problem.code : `${problem.message} (${problem.code})`);
-        commandText(description.lastElementChild, problem.hint ? t("multipath.hint", { hint: problem.hint }) : "", { about: problem.message });
+        commandText(description.lastElementChild, problem.hint ? t("multipath.hint", { hint: problem.hint }) : "", { about: problem.message, steps: problem.steps });
         text(when, problem.since ? t("multipath.times", { n: problem.count, since: formatTime(problem.since) }) : "");
       });
     const { desired, applied, at } = node.apply;

@@ -153,6 +153,7 @@ STATUS = {
             },
             "cells": DictOf(int),
             "notes": [str],
+            "note_codes": [str],
             "direct_disks": {
                 "complete": bool,
                 "disks": [{"wwid": str, "dev": str, "path": str, "paths": int, "used_by": [str], "confirmed": bool}],
@@ -198,6 +199,8 @@ def test_the_schema_fits_an_empty_node_and_a_node_with_problems(api: Any, map_ce
         "module-missing"
     ]
     assert document["counts"]["degraded"] == 1 and sum(document["counts"].values()) == 2
+    api.observe(Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "notes": ["boot-name: a: b", "initramfs-stale"]}))
+    assert api.get("/v1/status")["nodes"][0]["note_codes"] == ["boot-name", "initramfs-stale"]
 
 
 NONSENSE = [None, True, 7, -1.5, 1e300, "text", "", [], [1, None, {}], {}, {"x": []}, [{"wwid": 3, "id": [], "group": "g", "class": {}}]]
