@@ -223,14 +223,8 @@ def apply_json(cell: CellView | None) -> ApplyJson:
 
 
 def _error_json(error: ReportedError) -> FaultJson:
-    return {
-        "code": error.code,
-        "message": error.message,
-        "hint": error.hint,
-        "since": error.since,
-        "count": error.count,
-        "severity": (Severity.ERROR if needs_action(error.code) else Severity.INFO).value,
-    }
+    severity = Severity.ERROR if needs_action(error.code) else Severity.INFO
+    return msgspec.convert({**error.json(), "since": error.since, "count": error.count, "severity": severity.value}, FaultJson)
 
 
 def _rounded(age: float | None) -> float | None:

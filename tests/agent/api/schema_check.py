@@ -52,6 +52,11 @@ class SchemaCheck:
 
     def _field_errors(self, value: dict[str, Any], schema: dict[str, Any], where: str) -> Iterator[str]:
         yield from (f"{where}.{name}: missing" for name in schema.get("required", ()) if name not in value)
+        if "hint" in value and "hint" in schema.get("properties", ()):
+            if "steps" not in value:
+                yield f"{where}.steps: missing beside the hint"
+            elif (value["hint"] or "") != ". ".join(step["text"] for step in value["steps"]):
+                yield f"{where}.steps: not those of the hint"
         for name, item in value.items():
             if field := schema.get("properties", {}).get(name) or schema.get("additionalProperties"):
                 yield from self.errors(item, field, f"{where}.{name}")

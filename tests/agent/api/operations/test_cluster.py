@@ -87,7 +87,7 @@ CELL = {
     "seq": int,
     "acked": (None, {"id": str, "by": str, "reason": str, "expires": (TIME, None)}),
 }
-ERROR = {"code": str, "message": str, "hint": str, "since": TIME, "count": int, "severity": {"error", "info"}}
+ERROR = {"code": str, "message": str, "hint": str, "steps": [dict], "since": TIME, "count": int, "severity": {"error", "info"}}
 FINDING = {
     "code": str,
     "severity": {"error", "warning", "info"},
@@ -185,6 +185,7 @@ def test_the_schema_fits_an_empty_node_and_a_node_with_problems(api: Any, map_ce
     assert_matches(api.get("/v1/status"), STATUS)
     assert api.get("/v1/status")["cluster_state"] == "unused"
     error = {"code": "write-failed", "message": "m", "hint": "h", "since": "2026-07-03T12:46:00Z", "count": 3}
+    error["steps"] = [{"role": "quoted", "text": "h", "commands": [], "nodes": []}]  # a cell has no such field
     apply = {"state": "failed", "desired": "a" * 64, "applied": "", "at": None, "errors": [error], "notes": []}
     api.observe(
         map_cell(A, "degraded", usable=1, reasons=("path-lost",)),
