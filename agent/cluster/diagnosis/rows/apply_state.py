@@ -36,7 +36,6 @@ def diagnose_apply(_id: str, cells: Mapping[str, EffectiveCell], _expectation: E
 
 def _behind_problem(cause: ReportedError | None) -> Finding:
     """Return the finding for a node that is behind, including the cause if the node reports one."""
-    behind = finding(APPLY_BEHIND)
     if cause is None:
-        return behind
-    return finding(APPLY_BEHIND, f"{behind.message}: {cause.message}", cause.advice)
+        return finding(APPLY_BEHIND)
+    return finding(APPLY_BEHIND, hint=cause.advice).reworded("{message}: {reason}", reason=cause.message)
