@@ -64,12 +64,6 @@ def owner_warning(step: str, finding: str, nodes: Iterable[str], owners: FileOwn
     return ". ".join(warnings)
 
 
-def with_owners(step: str, finding: str, nodes: Iterable[str], owners: FileOwners) -> str:
-    """Return the step, preceded by its `owner_warning`."""
-    warning = owner_warning(step, finding, nodes, owners)
-    return f"{warning}. {step}" if warning else step
-
-
 def _may_edit(step: str, finding: str, path: str) -> bool:
     """Return whether a step may edit a file. Many steps say only "the line" or "the entry", so the finding counts too."""
     if places := _FILE_AND_LINE.findall(finding):
