@@ -11,7 +11,8 @@ from agent.cluster.events.kinds import EVENT_KINDS
 from agent.features.audit.layers.nouns import NOUNS
 from agent.reports.san.ok_to_stop import SCOPE
 from agent.web.static_files import StaticFile, load_files, make_static_file
-from apply.config.nvme_targets import UNLIMITED, describe_wait
+from apply.cells.audit.boot import UNLIMITED
+from apply.config.nvme_targets import describe_wait
 from store.codes.table import CONDITIONS
 from store.wording import capitalized, with_full_stop
 
