@@ -16,6 +16,5 @@ class SharedText(StrEnum):
     INACTIVE_VOLUMES = "These inactive logical volumes are on the LUN, and may be the disks of stopped guests:"
     NOT_BLANK = "The LUN is not blank. It contains:"
     INEXACT_TIMES = "the record lacks exact times, for example because an older version wrote it"
-    NOTHING_TO_AUDIT = "Nothing to check. No LUN, multipath map or iSCSI session was found."
     OLD_FACTS = "Some facts can be several minutes old"
     TASKS_EXPIRE = "Finished tasks are deleted after a day"

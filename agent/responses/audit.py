@@ -287,7 +287,7 @@ class AuditAnswersJson(TypedDict):
 class AuditReportJson(TypedDict):
     """The audit. `refreshed` is whether the nodes were asked to read their facts again. `cluster` is null without an agent.
 
-    `problems` are those of the status. Only the ones that an open warning repeats affect the verdict.
+    `problems` are those of the status. Only the ones that an open warning repeats affect the verdict. `conclusion` puts it in words.
     """
 
     cluster: str | None
@@ -300,6 +300,7 @@ class AuditReportJson(TypedDict):
     unused_acceptances: list[AuditUnusedJson]
     answers: AuditAnswersJson
     verdict: AuditVerdict
+    conclusion: NotRequired[PhraseJson]
     problems: NotRequired[list[ListedProblemJson]]
     examined: AuditExaminedJson
     refresh: NotRequired[AuditRefreshJson]

@@ -1,6 +1,6 @@
 // The verdict of an audit report and its open warnings, for the Audit panel and the Overview.
 
-import { language, t } from "./strings.js";
+import { language, tOr } from "./strings.js";
 
 /** Errors come first, then what is broken now, then the weaknesses. */
 const rank = ({ severity, broken }) => (severity === "error" ? 0 : 2) + (broken ? 0 : 1);
@@ -29,12 +29,8 @@ export function auditVerdict(report) {
   const open = openFindings(report);
   // An acceptance may stand for a layer that was not checked.
   const isSound = Object.values(report.answers).every(({ answer }) => answer === "yes");
-  const incomplete = report.checks.filter(({ status, not_checked: gaps }) => status === "not-checked" && gaps.some((gap) => !gap.is_limit));
-  const hasOnlyLimits = report.verdict === "not-checked" && incomplete.length === 0;
-  let verdict = hasOnlyLimits || (report.verdict === "passed" && (!isSound || report.summary.accepted)) ? "no-warnings" : report.verdict;
-  if (verdict === "not-checked" && Object.keys(report.answers.reboot.doubts).length > 0) verdict = "reboot-in-doubt";
-  const key = verdict === "nothing-to-check" ? "shared.nothing-to-audit" : `audit.verdict.${verdict}`;
-  const words = t(key, { n: open.length || incomplete.length });
+  const { key, text, parameters } = report.conclusion;
+  const words = tOr(`audit.conclusion.${key}`, text, parameters);
   if (open.length > 0) return { words, style: open[0].severity === "error" ? "failed" : "degraded" };
   return { words, style: report.verdict === "passed" && isSound ? "healthy" : "unknown" };
 }

@@ -14,6 +14,7 @@ from agent.cluster.events.kinds import EVENT_KINDS
 from agent.features.audit.checks.table import CHECKS
 from agent.features.audit.report.answer_phrases import BEYOND_THE_HOST, TEMPLATES
 from agent.features.audit.report.blind_spots import BLIND_SPOTS
+from agent.features.audit.report.conclusion import CONCLUSIONS
 from agent.features.audit.report.document import DOUBT_TITLE
 from agent.web.page import AGENT_TEXTS, CODES, GERMAN, agent_texts, page_files
 from apply.cells.audit.layers import Kind
@@ -57,6 +58,7 @@ def audit_texts() -> dict[str, Text]:
     texts |= {f"check.{check.code}": check.title for check in CHECKS}
     texts |= {f"check-warning.{check.code}": check.fault for check in CHECKS if check.fault}
     texts |= {f"audit.phrase.{key}": template for key, template in TEMPLATES.items()}
+    texts |= {f"audit.conclusion.{key}": forms for key, forms in CONCLUSIONS.items()}
     texts |= {f"audit.beyond.{code}": words for code, words in BEYOND_THE_HOST.items()}
     return texts | {f"blind-spot.{spot.topic}": spot.text for spot in BLIND_SPOTS}
 

@@ -3,9 +3,9 @@
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from agent.base.shared_texts import SharedText
 from agent.cluster.diagnosis.grouped.text import impact_entries
 from agent.features.audit.report.answer_phrases import with_phrases
+from agent.features.audit.report.conclusion import conclusion
 from agent.responses.audit import (
     AuditCheckJson,
     AuditFoldJson,
@@ -38,11 +38,6 @@ class FindingSection(NamedTuple):
     code: str
     warnings: list[AuditWarningJson]
     problem: ListedProblemJson | None = None
-
-    @property
-    def findings(self) -> int:
-        """The number of findings as a person counts them."""
-        return 1 if self.problem else sum(not warning.get("is_repeat") for warning in self.warnings)
 
 
 class UncheckedSection(NamedTuple):
@@ -81,33 +76,7 @@ def blocking_checks(report: AuditReportJson) -> list[str]:
 
 def verdict(report: AuditReportJson) -> str:
     """Return the verdict as a sentence."""
-    if count := sum(fault.findings for fault in faults(report, accepted=False)):
-        return f"{amount(count, 'finding')} {'needs' if count == 1 else 'need'} attention."
-    if blocking_checks(report):
-        return "The reboot could not be checked completely."
-    if verdict_of(report) == "nothing-to-check":
-        return SharedText.NOTHING_TO_AUDIT
-    if unchecked := sum(map(_is_incomplete, report["checks"])):
-        # A doubt can be grave, such as an entry of fstab that may stop the boot, so the verdict must not begin with a reassurance.
-        opening = "The reboot is in doubt:" if report["answers"]["reboot"]["doubts"] else "No warnings, but"
-        return f"{opening} {amount(unchecked, 'check')} could not be completed."
-    if not report["examined"]["maps"]:
-        return "No warnings. There is no multipath map, so the checks of maps do not apply."
-    accepted = sum(fault.findings for fault in faults(report, accepted=True))
-    if not has_passed(report):
-        return f"No open warnings, and {amount(accepted, 'accepted finding')}." if accepted else "No warnings."
-    return "Passed."
-
-
-def _is_incomplete(check: AuditCheckJson) -> bool:
-    return check["status"] == "not-checked" and not all(gap.get("is_limit") for gap in check["not_checked"])
-
-
-def has_passed(report: AuditReportJson) -> bool:
-    """Return whether everything was checked and is sound. An acceptance may stand for a layer that was not checked."""
-    if verdict_of(report) != "passed" or report["summary"]["accepted"]:
-        return False
-    return report["answers"]["failover"]["answer"] == report["answers"]["reboot"]["answer"] == "yes"
+    return conclusion(report)["text"]
 
 
 def examined(report: AuditReportJson) -> str:

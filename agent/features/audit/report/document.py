@@ -17,6 +17,7 @@ from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.answer_phrases import with_phrases
 from agent.features.audit.report.answers import blocks_reboot, failover_answer, reboot_answer
 from agent.features.audit.report.blind_spots import blind_spots_json
+from agent.features.audit.report.conclusion import conclusion
 from agent.features.audit.report.explained_gaps import explaining_problems
 from agent.features.audit.report.folds import Entry, accept_command, entry_fields
 from agent.features.audit.report.inventory import examined_json, has_storage, luns_json, may_hide_storage, node_json
@@ -89,6 +90,7 @@ def report_json(
     if with_inventory:
         nodes = [node_json(evidence, san, node) for node in evidence.nodes]
         report["inventory"] = {"nodes": nodes, "luns": luns_json(evidence, san), "san": san_json(san, ())}
+    report["conclusion"] = conclusion(report)
     return report
 
 

@@ -79,7 +79,7 @@ class Audit {
   #paint(report) {
     const { answers, layers, verdict, examined, checks, cannot_see: blindSpots } = report;
     const [warnings, open] = [allWarnings(report), openFindings(report)];
-    const encoded = JSON.stringify([answers, layers, verdict, examined, checks, blindSpots, open.map(({ message, hint, guests }) => [message, hint, guests])]);
+    const encoded = JSON.stringify([answers, report.conclusion, layers, verdict, examined, checks, blindSpots, open.map(({ message, hint, guests }) => [message, hint, guests])]);
     if (encoded === this.#painted) return;
     this.#painted = encoded;
     text(this.summary, auditVerdict(report).words);

@@ -613,10 +613,6 @@ export default {
   // -- audit
   "nav.audit": "Audit",
   "audit.summary": "{passed} passed, {idle} not applicable",
-  "audit.verdict.passed": "Passed.",
-  "audit.verdict.warning": { one: "{n} finding needs attention.", other: "{n} findings need attention." },
-  "audit.verdict.not-checked": { one: "No warnings, but {n} check could not be completed.", other: "No warnings, but {n} checks could not be completed." },
-  "audit.verdict.reboot-in-doubt": { one: "The reboot is in doubt: {n} check could not be completed.", other: "The reboot is in doubt: {n} checks could not be completed." },
   "audit.examined": "Examined: {list}",
   "audit.count.nodes": { one: "{n} node", other: "{n} nodes" },
   "audit.count.arrays": { one: "{n} array", other: "{n} arrays" },
@@ -644,7 +640,6 @@ export default {
   "audit.step": "Step",
   "audit.accept": "If intended",
   "audit.accepted": "Accepted",
-  "audit.verdict.no-warnings": "No open warnings.",
   "audit.question.failover": "Failover",
   "audit.question.reboot": "Reboot",
   "audit.vouch": "If it returns",

@@ -171,4 +171,6 @@ def test_one_blacklist_line_is_one_finding_for_the_unused_maps_and_its_command_w
         report = cluster.get("/v1/audit?refresh=0")
         assert SchemaCheck().response("GET", "/v1/audit", report) == []
         assert [fault.code for fault in outline.faults(report, accepted=False)] == ["map-not-persistent"]
-        assert [(fault.code, fault.findings) for fault in outline.faults(report, accepted=True)] == [(CODE, 1)]
+        assert [fault.code for fault in outline.faults(report, accepted=True)] == [CODE]
+        [accepted] = outline.faults(report, accepted=True)
+        assert sum(not warning.get("is_repeat") for warning in accepted.warnings) == 1
