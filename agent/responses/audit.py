@@ -12,11 +12,16 @@ AuditAnswer = Literal["yes", "no", "cannot-tell"]
 
 
 class AuditPlaceJson(TypedDict):
-    """The nodes and LUNs of a result. `where` describes them briefly."""
+    """The nodes and LUNs of a result. `where` describes them briefly.
+
+    `is_uniform` means that all nodes have the same LUNs. Unless `omits_luns` is false, `where` may not name all LUNs.
+    """
 
     nodes: list[str]
     luns: list[str]
     where: str
+    is_uniform: NotRequired[bool]
+    omits_luns: NotRequired[bool]
 
 
 class AuditReasonJson(TypedDict):

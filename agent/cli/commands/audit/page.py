@@ -142,18 +142,16 @@ def _definitions(texts: Iterable[tuple[str, str]], more_markup: str = "") -> str
 
 def _unnamed_luns(place: AuditPlaceJson, names: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     """Yield all LUNs of a place if `where` omits some, because a reader of the page cannot ask for them."""
-    luns = sorted(names.get(wwid, wwid) for wwid in place["luns"])
-    if not set(luns) <= set(re.split(r"[,;]? ", place["where"])):
-        yield "LUNs", ", ".join(luns)
+    if place["luns"] and place.get("omits_luns", True):
+        yield "LUNs", ", ".join(sorted(names.get(wwid, wwid) for wwid in place["luns"]))
 
 
 def _details(report: AuditReportJson, names: Mapping[str, str]) -> Iterator[str]:
     """Yield the notes that describe a sound setup, with the times of failover first."""
     times, others = list[Sequence[str]](), list[Sequence[str]]()
     for check, note in outline.notes(report, detail=True):
-        is_uniform = ";" not in note["where"]  # otherwise the nodes have different LUNs, which only `where` tells apart
         where = note["where"]
-        if note["luns"] and is_uniform:
+        if note["luns"] and note.get("is_uniform"):  # otherwise only `where` tells the LUNs of each node apart
             luns = abbreviate_list(sorted(names.get(wwid, wwid) for wwid in note["luns"]), _MAX_LISTED_LUNS)
             where = f"{luns} on {list_nodes(note['nodes'], len(report['nodes']), _MAX_LISTED_NODES)}"
         (times if check["code"] == _TIMES_CODE else others).append((where, note["text"]))

@@ -178,6 +178,7 @@ def _warning(check: Check, item: FoldedWarning, evidence: AuditEvidence, problem
         "nodes": place["nodes"],
         "luns": place["luns"],
         "where": place["where"],
+        "omits_luns": place["omits_luns"],
         "consequence": consequence,
         "cure": cure["cure"],
         "steps": cure["steps"],
@@ -241,4 +242,6 @@ def _place_json(places: Sequence[Place], evidence: AuditEvidence) -> AuditPlaceJ
         "nodes": sorted(node for place in places for node in place.nodes),
         "luns": sorted({lun for place in places for lun in place.luns}),
         "where": "; ".join(texts),
+        "is_uniform": len(places) <= 1,
+        "omits_luns": any(len(place.luns) > _MAX_LISTED_LUNS for place in places) or len(places) > _MAX_LISTED_PLACES,
     }

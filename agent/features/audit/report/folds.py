@@ -103,6 +103,7 @@ def _fold_json(code: Code, members: Sequence[Entry], evidence: AuditEvidence, *,
     fold: AuditFoldJson = {
         "text": evidence.label_ports(text),
         "where": evidence.label_ports(_objects(members, evidence, names_luns=names_luns)),
+        "omits_luns": any(evidence.name_of(lun) != member.parameter(subject) for member in members for lun in member.luns),
         "nodes": sorted({node for member in members for node in member.nodes}),
         "luns": sorted({lun for member in members for lun in member.luns}),
         "steps": [step if len(by_step) == 1 else f"{_objects(own, evidence)}: {step}" for step, own in by_step.items() if step],

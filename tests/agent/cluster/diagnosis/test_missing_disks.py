@@ -7,13 +7,15 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from agent.cli.screens.missing_disks import no_map_lines
+from agent.cli.terminal.console import Console
 from agent.cluster.diagnosis.absence import LackingNode, Route, explain_absence
 from agent.cluster.diagnosis.no_map import Entry, UnmappedLun, explain_no_map
 from agent.cluster.san.graph import San
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.queries.unmapped_luns import UnmappedLuns
 from agent.host.readers.connections import connection_facts
-from agent.reports.missing_disks import lun_absences
+from agent.reports.missing_disks import lun_absences, no_map_json
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.connections import ConnectionFacts, ReachedPort
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
@@ -219,3 +221,12 @@ def test_a_node_lacks_a_lun_only_if_it_would_report_it():
 
 def test_no_node_is_told_to_scan_for_a_retired_lun():
     assert not absences_of_n2(is_retired=True)
+
+
+def test_luns_with_the_same_step_share_one_explanation():
+    facts = UnmappedFacts([replace(NOT_ALLOWED, luns=(UnmappedDisk("36a", ("sdb", "sdc")), UnmappedDisk("36b", ("sdd", "sde"))))])
+    luns = UnmappedLuns(evidence_of(n1=[facts]).cells, None)
+    entries = no_map_json(SimpleNamespace(fresh_nodes=lambda: ["n1"]), luns)
+    _, _, subject, shared_step = no_map_lines(Console(), entries, with_wwids=True)
+    assert subject.startswith("  36a, 36b on n1: ") and "`multipath -a WWID && multipathd add map WWID`" in shared_step
+    assert "`multipath -a 36a && " in no_map_lines(Console(), entries[:1])[-1]

@@ -10,7 +10,7 @@ from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import records
 from agent.features.audit.acceptances.covers import Acceptances, Place, acceptance_value
 from agent.features.audit.checks.core.results import run_check
-from agent.features.audit.model.check import NotChecked, Warn, about
+from agent.features.audit.model.check import DetailNote, NotChecked, Warn, about
 from agent.features.audit.report import document, folds
 from agent.features.audit.report.document import report_json
 from agent.features.audit.report.linked_problems import ProblemLinks, ShownProblems
@@ -174,3 +174,19 @@ def test_one_blacklist_line_is_one_finding_for_the_unused_maps_and_its_command_w
         assert [fault.code for fault in outline.faults(report, accepted=True)] == [CODE]
         [accepted] = outline.faults(report, accepted=True)
         assert sum(not warning.get("is_repeat") for warning in accepted.warnings) == 1
+
+
+def test_the_html_report_lists_the_luns_that_a_place_omits() -> None:
+    def page(*results: Warn) -> str:
+        return report_page(report_of(giving("slow-failover", *results)))
+
+    assert "<dt>LUNs</dt><dd>w1, w2, w3, w4</dd>" in page(Warn("n1", "x", luns=("w1", "w2", "w3", "w4")))
+    assert "<dt>LUNs</dt>" not in page(Warn("n1", "x", luns=("w1", "w2", "w3")))
+
+
+def test_the_html_report_merges_the_places_of_a_note_only_if_they_have_the_same_luns() -> None:
+    def page(other_lun: str) -> str:
+        notes = DetailNote("n1", "60 s", luns=("w1",)), DetailNote("n2", "60 s", luns=(other_lun,))
+        return report_page(report_of(giving("outage-tolerance", *notes), n1=SOUND, n2=SOUND))
+
+    assert "<td>w1 on n1, n2</td>" in page("w1") and "<td>w1 on n1; w2 on n2</td>" in page("w2")
