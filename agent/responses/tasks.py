@@ -1,6 +1,6 @@
 """Responses that show tasks and their plans."""
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from agent.responses.writes import RecordedJson
 from store.codes.finding_json import HintJson
@@ -36,7 +36,7 @@ class FoundLunJson(TypedDict):
 
 
 class TaskJson(HintJson):
-    """A task. `operation` is null if the task is invalid."""
+    """A task. `operation` is null if the task is invalid. `message` says why the `explained_nodes` are not done."""
 
     id: str
     operation: str | None
@@ -44,6 +44,7 @@ class TaskJson(HintJson):
     name: str | None
     state: str
     message: str
+    explained_nodes: NotRequired[list[str]]
     author: str
     reason: str
     created: str

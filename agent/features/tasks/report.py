@@ -196,6 +196,7 @@ def build_report(
         "name": (task and task.name) or None,
         "state": state.value,
         "message": summary.message,
+        "explained_nodes": list(summary.explained_nodes),
         "hint": hint.text,
         "steps": steps_json(hint),
         "author": entry.author,

@@ -31,6 +31,8 @@ class Summary(NamedTuple):
     """Whether the message states that every current node has retired the LUN."""
     advises_unmapping: bool = False
     """Whether the message only says that the LUN can be unmapped."""
+    explained_nodes: Sequence[str] = ()
+    """The nodes of which the message says why they are not done."""
 
 
 def summarize(entry: TaskEntry, task: Task, state: str, nodes: _Nodes, members: Collection[str]) -> Summary:
@@ -42,10 +44,12 @@ def summarize(entry: TaskEntry, task: Task, state: str, nodes: _Nodes, members: 
         return Summary(" ".join([*progress, "The LUN was added again, or a later change has replaced this retirement."]), hint)
     if state == "done":
         return _completed(task, " ".join(progress), sorted(set(members).difference(task.nodes)), nodes)
-    sentences = [*([_WITHDRAWN[state]] if state in _WITHDRAWN else []), *progress, *_unfinished(nodes, node_count)]
+    groups = _unfinished_by_reason(nodes)
+    sentences = [*([_WITHDRAWN[state]] if state in _WITHDRAWN else []), *progress, *_unfinished(groups, node_count)]
     if task.operation is Operation.RETIRE:
         sentences.append("Do not unmap the LUN yet.")
-    return Summary(" ".join(sentences), _next_step(task, state, nodes))
+    explained = [name for _, names in groups[:_MAX_NAMED] for name in names]
+    return Summary(" ".join(sentences), _next_step(task, state, nodes), explained_nodes=explained)
 
 
 def found_again(task: Task, nodes: Sequence[str], node_count: int) -> Summary:
@@ -117,14 +121,17 @@ def _restricted_unmapping(task: Task, nodes: _Nodes) -> str:
     return ""
 
 
-def _unfinished(nodes: _Nodes, node_count: int) -> list[str]:
-    """Return one sentence for each reason why nodes are not done."""
+def _unfinished_by_reason(nodes: _Nodes) -> list[tuple[str, list[str]]]:
     names_by_reason: dict[str, list[str]] = {}
     for node in nodes:
         if node["state"] != "done":
             reason = str(node["message"] or _REASONS.get(node["state"], node["state"]))
             names_by_reason.setdefault(reason.rstrip("."), []).append(node["node"])
-    groups = list(names_by_reason.items())
+    return list(names_by_reason.items())
+
+
+def _unfinished(groups: Sequence[tuple[str, list[str]]], node_count: int) -> list[str]:
+    """Return one sentence for each reason why nodes are not done."""
     if groups and len(groups[0][1]) == node_count > _MAX_NAMED:
         return [f"Not done on any of the {node_count} nodes: {groups[0][0]}."]
     sentences = [f"Not done on {abbreviate_list(names, _MAX_NAMED)}: {reason}." for reason, names in groups[:_MAX_NAMED]]

@@ -48,11 +48,11 @@ def node_detail(node: "TaskNodeJson") -> str:
     return printable_line(node["message"] or node["step"])
 
 
-def progress_lines(console: Console, nodes: "Sequence[TaskNodeJson]", summary: str = "") -> list[str]:
-    """Return a table with one line per node. It omits a reason for manual work that the `summary` below the table gives."""
+def progress_lines(console: Console, nodes: "Sequence[TaskNodeJson]", explained: Sequence[str] = ()) -> list[str]:
+    """Return a table with one line per node. It omits the reason for manual work on the nodes that are `explained` below it."""
     rows: list[list[TableCell]] = []
     for node in nodes:
-        is_explained = node["state"] == "manual" and node["message"] and node["message"] in summary
+        is_explained = node["state"] == "manual" and node["message"] and node["node"] in explained
         rows.append([node["node"], state_cell(node["state"]), "see below" if is_explained else node_detail(node)])
     return console.table_lines(("NODE", "STATE", "DETAIL"), rows) if rows else []
 
@@ -66,7 +66,7 @@ def show_task(console: Console, task: "TaskJson", *, heading: bool) -> None:
     summary = [printable_line(task["message"]), *([f"  step: {printable_line(task['hint'])}"] if task["hint"] else [])]
     blocks = [
         _heading(console, task) if heading else [],
-        progress_lines(console, task["nodes"], task["message"]),
+        progress_lines(console, task["nodes"], task.get("explained_nodes", ())),
         details,
         _found_luns(console, task["luns"]),
         list(wrap_lines(console, summary)),

@@ -98,5 +98,6 @@ def test_the_reason_for_manual_work_is_neither_repeated_nor_lost(summary: str, c
     for node in report["nodes"]:
         node.update(notes=[], hint="", commands=["echo scan"])
     display_for(Console()).update(report)
+    report["explained_nodes"] = ["n1", "n2"] if count == 1 else []
     show_task(Console(), report, heading=False)
     assert "".join(capsys.readouterr()).count("run it by hand") == count

@@ -5,6 +5,8 @@ from dataclasses import replace
 import pytest
 
 from agent.cli.commands.tasks.follow import succeeded
+from agent.cli.commands.tasks.screens import show_task
+from agent.cli.terminal.console import Console
 from agent.features.tasks.report import NodeReport
 from apply.cells.tasks import TaskProgress
 from apply.tasks.task import Operation
@@ -83,3 +85,10 @@ def test_a_sentence_about_every_node_says_so():
     incomplete = dict.fromkeys(task.nodes, part(code="scan-incomplete"))
     assert report(incomplete, task)["message"].startswith("Scanned on all 6 nodes.")
     assert "all" not in report({**incomplete, "new": NodeReport(True)}, task)["message"]
+
+
+def test_a_reason_for_manual_work_is_shown_once(capsys):
+    result = report({"n1": part(), "n2": part("manual", message="it is in monitor mode")}, RESIZE)
+    show_task(Console(), result, heading=False)
+    screen = capsys.readouterr().out
+    assert result["explained_nodes"] == ["n2"] and "see below" in screen and screen.count("it is in monitor mode") == 1
