@@ -83,12 +83,14 @@ class ConfigWrite:
     def _hold_warning(self, after: Document) -> Finding:
         config = self._node.view.config
         held = abbreviate_list(sorted(filter(config.is_held, config.members)), 5)
-        message, hint = f"a trial is open, so this change reaches {held} only when the trial ends", "See `pathmesh config rollout`"
+        message = "a trial is open, so this change reaches {held} only when the trial ends"
+        hint = "See `pathmesh config rollout`"
         if unequal := unequal_option(config.held.document, after):
             key, option, reason = unequal
-            message += f"; until then, {option} in {key} differs between the nodes, but {reason}"
+            message += "; until then, {setting} in {place} differs between the nodes, but {reason}"
             hint = f"Keep the previous {option} until the trial has ended. {hint}"
-        return finding_at("held-by-trial", "", message, hint=hint, severity=Severity.WARNING)
+            return finding_at("held-by-trial", "", message, "", hint, Severity.WARNING, held=held, setting=option, place=key, reason=reason)
+        return finding_at("held-by-trial", "", message, hint=hint, severity=Severity.WARNING, held=held)
 
     def _check_trial(self, before: Document, after: Document) -> None:
         assert self.trial is not None

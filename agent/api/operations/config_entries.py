@@ -104,7 +104,8 @@ async def post_edits(node: Node, request: Request) -> JsonResponse[WriteJson]:
                 _require_entry(document, key)
                 changes[key] = None
             elif change.new and key in document:
-                raise EditRejected([finding_at("there-already", change.key, f"{change.key[:200]} already exists as {key}")])
+                message = "{section} already exists as {existing}"
+                raise EditRejected([finding_at("there-already", change.key, message, section=change.key[:200], existing=key)])
             else:
                 changes[key] = _patched(document.get(key), key, change.set, change.delete)
         return changes

@@ -88,7 +88,7 @@ def _effect_notes(before: Model, after: Model, hosts: HostFacts) -> Iterator[Fin
     for effect in listed:
         yield finding_at("import-changes", WWID_PREFIX + effect.wwid, str(effect), severity=Severity.INFO)
     if more:
-        yield finding_at("import-changes", "", f"and {more} more LUNs", severity=Severity.INFO)
+        yield finding_at("import-changes", "", "and {count} more LUNs", severity=Severity.INFO, count=more)
     yield from _queueing_warnings(effects)
 
 
@@ -100,8 +100,9 @@ def _queueing_warnings(effects: Sequence[LunSettingsChange]) -> Iterator[Finding
             if setting.option == "no-path-retry" and (loss := queueing_loss(setting.now or "", setting.then)):
                 luns_by_loss.setdefault(loss, []).append(effect.alias or effect.wwid)
     for loss, luns in luns_by_loss.items():
-        message = f"the import {loss} for {abbreviate_list(luns, 5)}, so an outage of all paths can cause I/O errors"
-        yield finding_at("import-changes", "", message, hint="Check the value of no_path_retry in the file", severity=Severity.WARNING)
+        message = "the import {effect} for {luns}, so an outage of all paths can cause I/O errors"
+        hint = "Check the value of no_path_retry in the file"
+        yield finding_at("import-changes", "", message, hint=hint, severity=Severity.WARNING, effect=loss, luns=abbreviate_list(luns, 5))
 
 
 def _unknown_format_error(text: str) -> NoSection:
