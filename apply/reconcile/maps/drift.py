@@ -15,13 +15,12 @@ from store.shell import shell_command
 _IGNORED_FEATURES = frozenset({QUEUE_FEATURE, "retain_attached_hw_handler"})
 """Feature words that are controlled by other options."""
 _QUEUE_MODE = re.compile(r"\bqueue_mode\s+(\w+)")
-QUEUE_MODE_DRIFT = "it keeps the queue_mode with which it was created"
 _TABLE_OPTIONS = frozenset({"path_selector", "features", "path_grouping_policy"})
 _COMPARED = _TABLE_OPTIONS | {"no_path_retry"}
 
 
-def find_drift(main: MainFile, live: DaemonSnapshot) -> dict[str, str]:
-    """Return a description of each managed map that differs from its own configuration block, by WWID.
+def find_drift(main: MainFile, live: DaemonSnapshot) -> dict[str, dict[str, str]]:
+    """Return the managed maps that differ from their own configuration block, by WWID, each with a description by setting.
 
     Values that the daemon has not read from the managed file are reported by `verify_host` instead. Suspended maps are skipped
     because they are being reloaded.
@@ -36,8 +35,8 @@ def find_drift(main: MainFile, live: DaemonSnapshot) -> dict[str, str]:
         effective = live.luns.get(wwid, {})
         if wanted != effective:
             wanted = {key: value for key, value in wanted.items() if same_value(key, value, effective.get(key))}
-        if description := "; ".join(_map_drift(wanted, mpath)):
-            drift[wwid] = description
+        if differences := dict(_map_drift(wanted, mpath)):
+            drift[wwid] = differences
     return drift
 
 
@@ -67,12 +66,12 @@ def queued_io_message(name: str) -> str:
     return f"I/O is queued until a path is usable. `{command}` stops the queueing, but the queued I/O is lost"
 
 
-def _map_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
+def _map_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[tuple[str, str]]:
     retry = wanted.get("no_path_retry")
     if _has_forgotten_queueing(retry, mpath):
-        yield _opposite_queueing_message(retry, mpath)
+        yield "no_path_retry", _opposite_queueing_message(retry, mpath)
     elif mpath.path_groups and (queueing := _queueing_drift(retry, mpath)):
-        yield queueing
+        yield "no_path_retry", queueing
     if mpath.path_groups and not _TABLE_OPTIONS.isdisjoint(wanted):
         yield from _table_drift(wanted, mpath)
 
@@ -97,25 +96,25 @@ def selector_drift(selector: str, mpath: Map) -> str:
     return f"path_selector is {', '.join(map(repr, sorted(actual)))} instead of {selector!r}"
 
 
-def _table_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
+def _table_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[tuple[str, str]]:
     if difference := selector_drift(wanted.get("path_selector", ""), mpath):
-        yield difference
+        yield "path_selector", difference
     yield from _feature_drift(wanted.get("features", ""), mpath)
     policy, groups = wanted.get("path_grouping_policy"), len(mpath.path_groups)
     if policy == "multibus" and groups > 1 and all(group.marginal_st == "normal" for group in mpath.path_groups):
-        yield f"its paths are in {groups} groups instead of one (path_grouping_policy multibus)"
+        yield "path_grouping_policy", f"its paths are in {groups} groups instead of one (path_grouping_policy multibus)"
     elif policy == "failover" and groups < (paths := sum(1 for _ in mpath.paths())):
-        yield f"its {paths} paths are in {groups} groups instead of one each (path_grouping_policy failover)"
+        yield "path_grouping_policy", f"its {paths} paths are in {groups} groups instead of one each (path_grouping_policy failover)"
 
 
-def _feature_drift(wanted: str, mpath: Map) -> Iterator[str]:
+def _feature_drift(wanted: str, mpath: Map) -> Iterator[tuple[str, str]]:
     actual = mpath.features.split()
     words = _QUEUE_MODE.sub("", wanted).split()[1:]
     if lacking := [word for word in words if word not in _IGNORED_FEATURES and word not in actual]:
-        yield f"its features do not include {' '.join(lacking)}"
+        yield "features", f"its features do not include {' '.join(lacking)}"
     mode = _QUEUE_MODE.search(wanted)
     if mode and (mode[1] == "bio") != ("bio" in actual):  # the kernel prints no other mode
-        yield QUEUE_MODE_DRIFT
+        yield "queue_mode", "it keeps the queue_mode with which it was created"
 
 
 def _queueing_drift(wanted: str | None, mpath: Map) -> str:

@@ -27,12 +27,12 @@ from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps import repair_rules
 from apply.reconcile.maps.activation import outage_notes
 from apply.reconcile.maps.disabled_queueing import queueing_settings
-from apply.reconcile.maps.drift import QUEUE_MODE_DRIFT, find_drift, has_stale_queueing, queued_io_message, selector_drift
+from apply.reconcile.maps.drift import find_drift, has_stale_queueing, queued_io_message, selector_drift
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
 from apply.reconcile.plan import Plan
 from apply.volumes.names.model import Blocker
-from store.codes.finding import Finding
+from store.codes.finding import Finding, finding
 from store.codes.host import RECONFIGURE_FAILED
 from store.codes.maps import MAP_DIFFERS
 from store.document import changed_keys
@@ -106,11 +106,12 @@ class MapRepairer:
                 live = await self._run_due_repairs(live)
         except PathmeshError:
             live = self._daemon.last or plan.live
-        drift = find_drift(plan.target.rendered.main, live) | self._abandoned_repairs(live)
-        drift.update({wwid: queued_io_message(live.names[wwid]) for wwid in plan.queueing if wwid in live.names})
+        drift = find_drift(plan.target.rendered.main, live)
+        drift.update({wwid: {"table": cause} for wwid, cause in self._abandoned_repairs(live).items()})
+        drift.update({wwid: {"no_path_retry": queued_io_message(live.names[wwid])} for wwid in plan.queueing if wwid in live.names})
         self._waiting |= {wwid for wwid in drift if not is_usable(live.maps[wwid])}  # a returning path may end the drift
         risks = await self._guard.activation.risks(drift)
-        notes = [_drift_note(wwid, live.names[wwid], text, risks.get(wwid)) for wwid, text in sorted(drift.items())]
+        notes = [_drift_note(wwid, live.names[wwid], differences, risks.get(wwid)) for wwid, differences in sorted(drift.items())]
         return [*notes, *await outage_notes(self._guard.activation, live)], frozenset(drift)
 
     def rejected_selectors(self) -> list[Finding]:
@@ -241,19 +242,19 @@ def _is_meant_to_queue(plan: Plan, live: DaemonSnapshot, wwid: str) -> bool:
     return setting == "queue" or (setting.isdecimal() and int(setting) > 0)
 
 
-def _drift_note(wwid: str, name: str, text: str, risk: Blocker | None) -> Finding:
+def _drift_note(wwid: str, name: str, differences: Mapping[str, str], risk: Blocker | None) -> Finding:
     command = shell_command("multipathd", "reload", "map", name)
     hint = (
         f"When all paths work, run `{command}` on that node. If the queueing still differs, run `pathmesh apply --now` there. "
         "If the kernel rejects the map's settings, `dmesg` shows why"
     )
-    if "(path_grouping_policy " in text:
+    if "path_grouping_policy" in differences:
         hint += ". If the groups stay, multipathd has detected ALUA and ignores the policy, so unset that option"
     if risk is not None:
         hint = f"After a reload, {risk.reason}, so prevent that first. {risk.step}. {hint}"
-    if text == QUEUE_MODE_DRIFT:
+    if differences.keys() == {"queue_mode"}:
         hint = "A reload does not change that. The map gets the new mode when the node next boots. To keep the old one, unset the feature"
-    return Finding(MAP_DIFFERS, f"map {name}: {text}", hint, ids=(wwid,))
+    return finding(MAP_DIFFERS, "map {map}: {differences}", hint, ids=(wwid,), map=name, differences="; ".join(differences.values()))
 
 
 def _is_in_order(view: MapView) -> bool:

@@ -5,12 +5,15 @@ import pytest
 from apply.files.main_file import MainFile
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
 from apply.reconcile.maps.drift import find_drift
+from apply.reconcile.maps.repair import _drift_note
 from apply.syntax.reader import read_conf
 
 W = "361"
 
 
-def drift_message(options: dict[str, str], *groups: int, failed: int = 0, effective: dict[str, str] | None = None, **fields: str) -> str:
+def differences(
+    options: dict[str, str], *groups: int, failed: int = 0, effective: dict[str, str] | None = None, **fields: str
+) -> dict[str, str]:
     """Return the drift message for a map with the given number of paths per group. The first `failed` paths are faulty."""
     left, made = failed, []
     for number, count in enumerate(groups):
@@ -24,7 +27,7 @@ def drift_message(options: dict[str, str], *groups: int, failed: int = 0, effect
     live = Map(uuid=W, name="a", path_groups=tuple(made), **words)  # type: ignore[arg-type]
     block = "".join(f'{key} "{value}"\n' for key, value in (options if effective is None else effective).items())
     config = read_conf(f'multipaths {{\nmultipath {{\nwwid "{W}"\n{block}}}\n}}\n')
-    return find_drift(MainFile(luns={W: options}), DaemonSnapshot(7, config, Topology((live,)), {})).get(W, "")
+    return find_drift(MainFile(luns={W: options}), DaemonSnapshot(7, config, Topology((live,)), {})).get(W, {})
 
 
 @pytest.mark.parametrize(
@@ -100,3 +103,20 @@ def test_only_settings_that_the_daemon_loaded_from_the_managed_file_are_expected
 )
 def test_the_value_of_the_queueing_is_compared(wanted: str, queueing: str, failed: int, text: str) -> None:
     assert text in drift_message({"no_path_retry": wanted}, 2, queueing=queueing, features="1 queue_if_no_path", failed=failed)
+
+
+def drift_message(*arguments, **fields):
+    return "; ".join(differences(*arguments, **fields).values())
+
+
+@pytest.mark.parametrize(
+    ("options", "mentions_alua", "needs_boot"),
+    [
+        ({"path_grouping_policy": "failover"}, True, False),
+        ({"features": "2 queue_mode bio"}, False, True),
+        ({"features": "2 queue_mode bio", "no_path_retry": "queue"}, False, False),
+    ],
+)
+def test_the_hint_follows_the_settings_that_differ_in_any_wording(options, mentions_alua, needs_boot):
+    hint = _drift_note(W, "a", dict.fromkeys(differences(options, 2), "other words"), None).hint
+    assert ("ALUA" in hint, "next boots" in hint) == (mentions_alua, needs_boot)
