@@ -191,7 +191,7 @@ class ApplyPreview:
     - `refused`: the reasons why nothing would be written.
     - `daemon`: False if multipathd was unreachable, so that nothing is known about maps.
     - `kept_names`: the names in use that stay although their LUNs are no longer configured, by WWID.
-    - `main`: the main file, if it keeps the sections of such LUNs, or the old name of a configured one.
+    - `main`: the main file, if it keeps the sections of such LUNs, or the old name or queueing of a configured one.
     - `friendly_names`: the file with the names of maps that were never configured.
     - `unchanged_files`: the managed files that stay unchanged, even if their headers are outdated.
     - `overrides`: the last verified overrides file.
@@ -228,7 +228,7 @@ def build_preview(plan: Plan, refused: Sequence[Finding]) -> ApplyPreview:
         refused=tuple(refused),
         daemon=live is not None,
         kept_names={wwid: name for wwid, (name, _) in plan.retained_names.items() if wwid in rendered.main.luns} | plan.retiring_names,
-        main=plan.main if plan.retained_names or plan.retiring_names or plan.naming.kept or plan.longer_queueing else None,
+        main=plan.main if plan.retained_names or plan.retiring_names or plan.naming.kept or plan.longer_queueing or plan.queueing else None,
         friendly_names=rendered.files.get(NAMES_DROP_IN),
         unchanged_files=frozenset(rendered.files.keys() - plan.changes.install.keys()),
         overrides=plan.host.saved.get(OVERRIDES_DROP_IN),

@@ -23,7 +23,7 @@ from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.reconcile import probes
 from apply.reconcile.maps.disabled_queueing import queueing_settings
 from apply.reconcile.names.prediction import NextMaps
-from apply.reconcile.plan import Action, Decision, Mode, Plan
+from apply.reconcile.plan import Action, Decision, Plan
 from apply.reconcile.probes import Planning
 from apply.syntax.effective_value import array_settings, printed_values
 from apply.syntax.reader import Statement, read_confs
@@ -80,8 +80,6 @@ def keep_queued_io(plan: Plan, cache: PerKeyCache[Map, bool] | None = None) -> P
 
     An unused map has no queued I/O.
     """
-    if plan.mode is Mode.DRY_RUN:
-        return plan
     live = plan.snapshot
     rendered = plan.target.rendered
     old, new = (rendered_text(files.get(OVERRIDES_DROP_IN)) for files in (plan.host.saved, rendered.files))

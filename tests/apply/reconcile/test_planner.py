@@ -9,7 +9,9 @@ from apply.config.model import Lun
 from apply.files.friendly_names import friendly_names_file, names_in_drop_in
 from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, RenderedFile, hashes_of
 from apply.multipathd.client import DaemonDown, NotInstalled
+from apply.multipathd.topology import DaemonPath, Map, PathGroup, Topology
 from apply.reconcile import probes
+from apply.reconcile.attempt import build_preview
 from apply.reconcile.journal import CheckerSettings, CheckerTrial, Journal, JournalState, OwnedLine, RejectedChecker
 from apply.reconcile.maps.retiring import check_pruning
 from apply.reconcile.names.keeper import last_refusals
@@ -168,3 +170,17 @@ def test_a_names_file_that_loses_one_name_and_gains_another_is_written_with_both
     plan = replace(host, files=replace(host.files, installed=interrupted, records=records)).plan(DATA)
     assert names_in_drop_in(plan.changes.install) == {B: "mpathb", C: "mpathc"}
     assert list(plan.changes.install) == [NAMES_DROP_IN, MAIN_DROP_IN]
+
+
+@pytest.mark.parametrize("mode", [Mode.NORMAL, Mode.DRY_RUN])
+@pytest.mark.parametrize(("queued", "action", "retained"), [(A, Action.WRITE, True), (B, Action.POSTPONE, False)])
+def test_queued_io_keeps_its_option_or_postpones_the_plan(mode, queued, action, retained):
+    host = BARE.after(BARE.plan(desired(Lun(A, "data", options={"no_path_retry": "queue"}))))
+    failed = PathGroup(paths=(DaemonPath(dev="sda", dev_t="8:0", dm_st="failed", dev_st="running", chk_st="faulty"),))
+    mpath = Map(uuid=queued, name="data" if queued == A else B, features="1 queue_if_no_path", queueing="-", path_groups=(failed,))
+    live = replace(host.snapshot(), topology=Topology((mpath,)))
+    answers = dict.fromkeys((probes.SNAPSHOT, probes.RESUMED_SNAPSHOT), lambda _: live)
+    plan = replace(host, users={queued: MOUNTED}).plan(desired(Lun(A, "data"), polling_interval="7"), mode, answers)
+    assert plan.decision.action is action
+    shown = build_preview(plan, ()).main
+    assert (shown is not None and b"no_path_retry" in shown.content) == retained
