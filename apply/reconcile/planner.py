@@ -72,7 +72,7 @@ def _draft(desired: DesiredState, host: Observation, mode: Mode) -> Planning[Pla
 
 def _notes(target: DesiredState, host: Observation) -> Iterator[Finding]:
     for problem in target.rendered.skipped:
-        yield Finding(RENDER_UNSUPPORTED_OPTION, problem.message, problem.hint)
+        yield Finding(RENDER_UNSUPPORTED_OPTION, problem.message, problem.advice)
     yield from check_foreign_files(host.foreign)
     if host.mirror_error:
         yield Finding(WRITE_FAILED, f"{host.mirror_error}. If this node joins again, it will not know which allow-list lines it added")

@@ -25,9 +25,10 @@ from apply.reconcile.observation import Observation
 from apply.reconcile.plan import Plan
 from apply.syntax.effective_value import array_settings, effective_lun_settings, unread_keywords
 from apply.syntax.reader import Statement, read_confs
+from store.codes.advice import Hint
 from store.codes.finding import Finding
 from store.codes.host import CHECKER_REJECTED
-from store.codes.table import hint_for
+from store.codes.table import advice_for
 
 _DEFAULTS = {"path_checker": "tur", "detect_checker": "yes"}
 
@@ -94,7 +95,7 @@ def rejection_error(item: RejectedChecker, foreign: Mapping[str, str]) -> Findin
     """Return the error about a rejected checker. `foreign` are the host's own files."""
     checker = f"the path checker {item.checker}" if item.checker else "a new path checker"
     message = f"the map {item.name} lost all its paths with {checker}, so the change is rolled back, and later changes wait"
-    hint = hint_for(CHECKER_REJECTED)
+    hint: Hint = advice_for(CHECKER_REJECTED)
     if item.trial.former_settings is None:
         message += ". The host's own files select that checker, and no rollback changes them"
         hint = f"{_step_for_own_files(item, foreign)}. Then run `pathmesh apply --now` on that node. Without the edit, that tries it again"

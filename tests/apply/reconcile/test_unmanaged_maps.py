@@ -289,7 +289,7 @@ async def test_a_configuration_that_an_older_version_refused_waits_for_an_admin(
         for _ in range(2):
             outcome = await old_host.converge(Lun(NEW, "vmdata"))
             assert (outcome.state, [error.code for error in outcome.errors]) == (ApplyState.FAILED, [FOREIGN_MAP_AFFECTED])
-            assert "pathmesh apply --now" in outcome.errors[0].hint
+            assert "pathmesh apply --now" in outcome.errors[0].hint and not outcome.errors[0].advice.is_quoted
             assert (await old_host.names(), old_host.active, old_host.files(), old_host.reconfigures) == (before, lines, {}, 0)
         assert (await old_host.converge(Lun(NEW, "vmdata"), force=True)).state is ApplyState.IN_SYNC
         assert await old_host.names() == {ROOT: "mpatha", NEW: "vmdata"}
