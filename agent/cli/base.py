@@ -108,7 +108,7 @@ class Command(click.Command):
         except PathmeshError as error:
             from agent.cli.corrections import step_for_name_list
 
-            if error.code in ("not-found", "malformed", "invalid"):  # the codes of an unknown name
+            if error.code in ("not-found", "unknown-node", "malformed", "invalid"):  # the codes of an unknown name
                 error.hint = step_for_name_list(ctx) or error.advice
             error.message = _without_long_words(error.message)
             raise
