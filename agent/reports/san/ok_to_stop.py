@@ -188,7 +188,7 @@ def _connections(view: ClusterView) -> Iterator[tuple[str, ConnectionFacts]]:
 def _general_doubts(view: ClusterView, san: San) -> Iterator[Caveat]:
     if view.config.level > MAX_LEVEL:
         why = "the cluster is at feature level {level}, and this version supports only {supported}"
-        yield caveat("version", why, UPGRADE_HERE, level=view.config.level, supported=MAX_LEVEL)
+        yield caveat("other-version", why, UPGRADE_HERE, level=view.config.level, supported=MAX_LEVEL)
     for key in sorted(view.config.conflicts):
         if key.startswith(SAN_PREFIX):
             yield caveat("conflict", "{key} has conflicting changes", "Run `pathmesh conflicts`, and resolve them", key=key)

@@ -24,12 +24,12 @@ def report_doubts(view: ClusterView, name: str) -> Iterator[Caveat]:
     if view.cell(name, NODE_FACTS, "node") is None:
         return  # the snapshot has this gap
     if is_too_old(view, name):
-        yield caveat("version", "runs a version of Pathmesh that is too old, so its report does not count", "Upgrade it")
+        yield caveat("other-version", "runs a version of Pathmesh that is too old, so its report does not count", "Upgrade it")
     elif view.node_facts(name).daemon == "busy":
         yield caveat("report-outdated", "has only earlier path states, because its multipathd is busy", WAIT)
     if unknown := {kind for kind, cell_id in view.entries(name) if kind not in KNOWN_KINDS and view.cell(name, kind, cell_id)}:
         kinds = abbreviate_list(sorted(unknown), 3)
-        yield caveat("version", "sends reports that this version cannot read ({kinds})", UPGRADE_HERE, kinds=kinds)
+        yield caveat("other-version", "sends reports that this version cannot read ({kinds})", UPGRADE_HERE, kinds=kinds)
     lists = (entry.cell for (kind, _), entry in view.entries(name).items() if kind in (NODE_FACTS, DIRECT_DISKS, SAN_PORTS))
     if any(TRUNCATED in cell.reasons for cell in lists):
         yield caveat(

@@ -17,7 +17,7 @@ NOT_CODES = {"ok"}
 NOT_PROBLEMS = {"FileFormat", "__init__"}
 """Callables whose `code` is something else, or whose name does not identify the callee."""
 LEAVES = (ast.Name, ast.expr_context, ast.Constant, ast.Attribute)
-UNNAMED_CALLABLES = {"Code": 0, "warn": 0}
+UNNAMED_CALLABLES = {"Code": 0, "warn": 0, "_error": 0, "_warning": 0, "_info": 0, "at": 0}
 """The position of the code for callables without a `def` or `class`."""
 
 

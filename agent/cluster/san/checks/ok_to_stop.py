@@ -213,7 +213,7 @@ class _Check:
         self._doubts.add(doubt, node, group, offers_ignore=True)
 
     def _warn(self, template: str, node: SanNode, group: Group, **parameters: str) -> None:
-        self._warnings.add(caveat("warning", template, **parameters), node, group)
+        self._warnings.add(caveat("stop-side-effect", template, **parameters), node, group)
 
     def _check_group(self, node: SanNode, group: Group) -> None:
         pattern = group.pattern

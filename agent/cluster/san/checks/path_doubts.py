@@ -61,12 +61,14 @@ class PathDoubts:
         if path.state not in (PathState.WORKING, PathState.STANDBY):
             return _STATE_DOUBTS.get(path.state, caveat("path-state", "it is {state}", _REPAIR, state=str(path.state)))
         if self.exposures.host_facts(link).link == "down":
-            return caveat("link-down", "host port {port} reports that its link is down", _REPAIR, port=self._san.port_name(link.host_port))
+            return caveat(
+                "link-may-be-down", "host port {port} reports that its link is down", _REPAIR, port=self._san.port_name(link.host_port)
+            )
         if (status := self._san.links.get(link)) is not None and status.state is LinkState.DOWN:
             # Nothing checks the path of a disk without a map.
-            return caveat("link-down", "all checked paths on its link are down", _REPAIR)
+            return caveat("link-may-be-down", "all checked paths on its link are down", _REPAIR)
         if self._may_be_a_down_link(link):
-            return caveat("link-down", "one of its ports is unknown, so it may use a link that is down", _REPAIR)
+            return caveat("link-may-be-down", "one of its ports is unknown, so it may use a link that is down", _REPAIR)
         return self._recent_change(link) or self._endangered.get(link.array_port)
 
     def is_only_waiting(self, link: Link, doubt: Caveat) -> bool:

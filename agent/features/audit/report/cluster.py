@@ -46,7 +46,7 @@ _LATE = caveat(
     "the node did not read its facts again in time, so its warnings may be out of date",
     "Repeat the audit. If the node is late again, run `pathmesh doctor` there",
 )
-_TOO_OLD = caveat("version", "the node's version of Pathmesh is too old, so its report does not count", steps.UPGRADE)
+_TOO_OLD = caveat("other-version", "the node's version of Pathmesh is too old, so its report does not count", steps.UPGRADE)
 _NO_REPORT = caveat("node-unreachable", "the node has no current report", steps.START_NODE)
 _IN_MAINTENANCE = caveat(
     "maintenance", "the node is in maintenance", "End the node's maintenance, or run `pathmesh audit --strict` on that node"

@@ -93,7 +93,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
         unread = caveat("report-incomplete", "cannot read {files}", steps.AS_ROOT, files=abbreviate_list(direct.unread, 3))
         outcomes[of_doctor] = outcomes[of_doctor].with_gap(unread)
     if cells.node_facts(name).daemon == "garbage":  # it may be a release that Pathmesh does not know, so no check can vouch for the host
-        gap = caveat("version", _UNREADABLE, "Upgrade multipath-tools, or report its version as a bug of Pathmesh")
+        gap = caveat("other-version", _UNREADABLE, "Upgrade multipath-tools, or report its version as a bug of Pathmesh")
         outcomes = [
             item.with_gap(gap, Place((name,), ()))._replace(examined=0) if status_of(item) == "passed" else item for item in outcomes
         ]
