@@ -119,7 +119,8 @@ def _follow(console: Console, trial_id: str, outcome: dict[str, Any]) -> None:
         recovery = outcome["recovery"] = _await_recovery(console, trial_id)
         _print_problems(console, recovery["problems"], hints=True)
         hint = "" if recovery["recovered"] else "Run `pathmesh status` to check the canaries"
-        raise UsageError(f"the trial failed, and the change was reverted; {recovery['message']}", hint=hint)
+        doubt = "" if recovery["recovered"] or recovery["problems"] else "the recovery is not confirmed: "
+        raise UsageError(f"the trial failed, and the change was reverted; {doubt}{recovery['message']}", hint=hint)
     first = console.get(section_path(ROLLOUT_ROUTE, outcome["edit"]))
     rollout = outcome["rollout"] = wait_for_rollout(console, first, ROLLOUT_WAIT_SECONDS, watch=False)
     if console.output == "table":

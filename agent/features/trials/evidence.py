@@ -26,6 +26,13 @@ _NO_HARM = HARMLESS_IN_TRIAL | NOT_IN_EFFECT
 _UNSETTLED = (CellState.PENDING, CellState.UNKNOWN)
 
 
+class FailedApply(NamedTuple):
+    """The outcome of a node's failed apply: the last configuration that it has applied, and its errors."""
+
+    applied: str | None
+    errors: frozenset[tuple[str, str]]
+
+
 class HealthSnapshot(NamedTuple):
     """The state of the reachable nodes outside maintenance."""
 
@@ -33,9 +40,12 @@ class HealthSnapshot(NamedTuple):
     maps: Mapping[str, NodeMaps]
     unapplied: Collection[ProblemKey]
     """The parts of the configuration that are not in effect."""
+    unsettled: Collection[tuple[str, str]]
+    """The nodes, each with a LUN or a storage whose state it does not know."""
+    failed_applies: Mapping[str, FailedApply]
 
 
-UNKNOWN_HEALTH = HealthSnapshot({}, {}, ())
+UNKNOWN_HEALTH = HealthSnapshot({}, {}, (), (), {})
 
 
 def health_snapshot(source: Problems) -> HealthSnapshot:
@@ -49,14 +59,22 @@ def health_snapshot(source: Problems) -> HealthSnapshot:
         for name in names.intersection(problem.nodes):
             problems[ProblemKey(name, problem.code, problem.wwid)] = problem._replace(nodes=(name,))
     unapplied = {key for name in names for key in _unapplied(view, name)}
-    return HealthSnapshot(problems, {name: view.maps(name) for name in names}, unapplied)
+    unsettled = {(name, subject) for name in names for subject in _unsettled(view, name)}
+    failed_applies = {name: failed for name in names if (failed := _failed_apply(view, name))}
+    return HealthSnapshot(problems, {name: view.maps(name) for name in names}, unapplied, unsettled, failed_applies)
 
 
-def observe(source: Problems, coverage: Coverage, before: HealthSnapshot) -> Observation:
-    """Compare the current state with the state `before` the trial."""
+def observe(source: Problems, coverage: Coverage, before: HealthSnapshot, *, is_recovery: bool = False) -> Observation:
+    """Compare the current state with the state `before` the trial.
+
+    A trial must prove that its change is in effect. A recovery must only restore the earlier state, so older obstacles do not count.
+    """
     view, now = source.view, health_snapshot(source)
+    excused = before if is_recovery else UNKNOWN_HEALTH
+    luns = () if is_recovery else coverage.luns
+    reporting = [name for name in coverage.canaries if name in now.maps]
     others = [facts for name in now.maps.keys() - coverage.canaries if (facts := view.node_facts(name)).daemon in ("running", "busy")]
-    failures = [error for name in coverage.canaries if name in now.maps for error in _apply_failures(view, name)]
+    failures = [error for name in reporting if not _fails_as_before(view, name, excused) for error in _apply_failures(view, name)]
     doubt = ""
     if not failures and before is UNKNOWN_HEALTH:
         doubt = "this agent does not know the state from before the trial"
@@ -69,7 +87,7 @@ def observe(source: Problems, coverage: Coverage, before: HealthSnapshot) -> Obs
         problems={**now.problems, **lost},
         old=before.problems.keys() - lost.keys(),
         failures=failures,
-        obstacles=[f"{name} {reason}" for name in coverage.canaries if (reason := _obstacle(view, name, coverage.luns, before))],
+        obstacles=[f"{name} {reason}" for name in coverage.canaries if (reason := _obstacle(view, name, luns, before, excused))],
         doubt=doubt,
         detection_seconds=min(interval, MAX_CHECK_SECONDS),
     )
@@ -96,6 +114,29 @@ def _unapplied(view: ClusterView, name: str) -> dict[ProblemKey, ReportedError]:
     return {ProblemKey(name, Code(report.code), report.wwid or report.message): report for report in reports}
 
 
+def _unsettled(view: ClusterView, name: str) -> Iterator[str]:
+    """Yield the LUNs and storages whose state a node does not know."""
+    for situation, wwids in view.maps(name).groups.items():
+        if situation.fields.state in _UNSETTLED:
+            yield from wwids
+    for storage, cell in view.cells_of(name, STORAGE).items():
+        if cell.state == CellState.PENDING:
+            yield storage
+
+
+def _failed_apply(view: ClusterView, name: str) -> FailedApply | None:
+    """Return the outcome of a node's apply of the current configuration, if it has failed."""
+    apply = apply_detail(view, name)
+    if apply.state != ApplyState.FAILED or apply.desired != view.config.apply_digest:
+        return None
+    return FailedApply(apply.applied, frozenset((error.code, error.message) for error in apply.errors))
+
+
+def _fails_as_before(view: ClusterView, name: str, before: HealthSnapshot) -> bool:
+    """Return whether a node's apply fails in the same way as in `before`, and none has succeeded since."""
+    return name in before.failed_applies and before.failed_applies[name] == _failed_apply(view, name)
+
+
 def _apply_failures(view: ClusterView, name: str) -> Iterator[Finding]:
     """Yield the errors of a failed apply of the current configuration. Those of multipathd itself count only if they last."""
     apply = apply_detail(view, name)
@@ -106,12 +147,13 @@ def _apply_failures(view: ClusterView, name: str) -> Iterator[Finding]:
             yield error.to_finding()._replace(advice=error.hint and error.advice, nodes=(name,))
 
 
-def _obstacle(view: ClusterView, name: str, luns: Collection[str], before: HealthSnapshot) -> str:
+def _obstacle(view: ClusterView, name: str, luns: Collection[str], before: HealthSnapshot, excused: HealthSnapshot) -> str:
     """Return why the configuration is not known to be in effect on a node, as a clause that follows its name, or an empty string."""
     if reason := unsuitable_reason(view, name):
         return reason
     apply = apply_detail(view, name)
-    if apply.state not in (ApplyState.IN_SYNC, ApplyState.TEARDOWN) or apply.applied != view.config.apply_digest:
+    has_applied = apply.state in (ApplyState.IN_SYNC, ApplyState.TEARDOWN) and apply.applied == view.config.apply_digest
+    if not has_applied and not _fails_as_before(view, name, excused):
         causes = [f" ({error.code}: {error.message})" for error in apply.errors if error.code != host.PRUNE_DEFERRED]
         return "has not applied the change yet" + "".join(causes[:1])
     for key, report in _unapplied(view, name).items():
@@ -119,9 +161,10 @@ def _obstacle(view: ClusterView, name: str, luns: Collection[str], before: Healt
         if is_affected_map or key not in before.unapplied:
             return f"does not have the change in effect ({report.code}: {report.message})"
     for situation, wwids in view.maps(name).groups.items():
-        if situation.fields.state in _UNSETTLED or situation.detail.has_new_block:
-            return f"does not know the state of {display_names(view).short(wwids[0])} yet"
+        is_unsettled = situation.fields.state in _UNSETTLED or situation.detail.has_new_block
+        if is_unsettled and (new := [wwid for wwid in wwids if (name, wwid) not in excused.unsettled]):
+            return f"does not know the state of {display_names(view).short(new[0])} yet"
     for storage, cell in view.cells_of(name, STORAGE).items():
-        if cell.state == CellState.PENDING:
+        if cell.state == CellState.PENDING and (name, storage) not in excused.unsettled:
             return f"does not know the state of storage {storage} yet"
     return ""

@@ -28,6 +28,7 @@ from store.replica.trials import Trial
 
 CONFIRMATION_SECONDS = 5.0
 """How long a new poll of all nodes confirms a verdict. It bounds the load that a client causes by asking repeatedly."""
+_MAY_BE_OLDER = "they may be older than the trial, because this agent does not know the state from before it"
 
 _latest: WeakKeyDictionary[ClusterView, tuple[Dot, "TrialWatch"]] = WeakKeyDictionary()
 """The last trial that each agent has watched. It is kept after its end, for the recovery."""
@@ -71,12 +72,13 @@ class TrialWatch:
         """Return whether the canaries have applied the current configuration, and have no more problems than before the trial."""
         names = ", ".join(self.coverage.canaries)
         for confirm in (False, True):
-            seen = await self._observe(confirm=confirm)
+            seen = await self._observe(confirm=confirm, is_recovery=True)
             if problems := [*seen.failures, *seen.new_problems().values()]:
-                message = "; ".join([f"problems remain on {names}", *seen.obstacles])
+                doubts = [_MAY_BE_OLDER] if self._before is UNKNOWN_HEALTH else []
+                message = "; ".join([f"problems remain on {names}", *seen.obstacles, *doubts])
                 return {"recovered": False, "message": message, "problems": _problems_json(self._view, problems)}
             if seen.obstacles:
-                return {"recovered": False, "message": f"the recovery is not confirmed: {'; '.join(seen.obstacles)}", "problems": []}
+                return {"recovered": False, "message": "; ".join(seen.obstacles), "problems": []}
         return {"recovered": True, "message": f"{names} recovered", "problems": []}
 
     def _needs_confirmation(self, assessment: Assessment) -> bool:
@@ -85,10 +87,10 @@ class TrialWatch:
             return is_new or assessment.at - self._confirmed_at >= CONFIRMATION_SECONDS
         return is_new and assessment.verdict is TrialState.SOAKING
 
-    async def _observe(self, *, confirm: bool = False) -> Observation:
+    async def _observe(self, *, confirm: bool = False, is_recovery: bool = False) -> Observation:
         silent = set(self.coverage.canaries) - await poll_all_nodes(self._view, self._host, purpose=Purpose.TRIAL) if confirm else ()
         await self._view.prepare_diagnosis()
-        seen, config = observe(self._problems, self.coverage, self._before), self._view.config
+        seen, config = observe(self._problems, self.coverage, self._before, is_recovery=is_recovery), self._view.config
         if config.hold is not None and config.hold.in_conflict:
             return Observation(canaries=seen.canaries, obstacles=["the trial has a conflict (see `pathmesh conflicts`)"])
         if config.hold is not None and self.coverage.unprovable and not seen.obstacles:

@@ -51,6 +51,45 @@ def test_an_old_problem_counts_only_if_it_gets_worse(site):
     assert "step: Restore the path" in output
 
 
+def break_the_apply(site, keyword="verbosity"):
+    (site.cluster.directory / "n2/etc/conf.d/99-local.conf").write_text(f"defaults {{\n {keyword} 2\n}}\n")
+    site.run(f"defaults set {keyword.replace('_', '-')}=3")
+
+
+def add_absent_lun(site):
+    site.run("lun add 3600140500000000a0000000000000099 alias=absent nodes=n1,n2")
+
+
+def recovery_of(site, trial, on="n1"):
+    site.wait(20)
+    return site.get(f"/v1/trials/{trial}/recovery", on=on)
+
+
+@pytest.mark.parametrize("older_problem", [break_the_apply, add_absent_lun])
+def test_an_older_problem_does_not_block_the_recovery(site, older_problem):
+    older_problem(site)
+    site.wait(30)
+    trial = site.open_trial(CHANGE)
+    assert site.get(f"/v1/trials/{trial}")["verdict"] != "soaking"
+    site.run("config rollout --abort")
+    assert recovery_of(site, trial)["recovered"] and TRIED not in site.files("n2")
+    break_the_apply(site, "retrigger_tries")
+    assert [problem["code"] for problem in recovery_of(site, trial)["problems"]][:1] == ["overridden-locally"]
+
+
+def test_a_recovery_names_its_doubt(site):
+    site.fail("n2+CT0")
+    site.wait(15)
+    trial = site.open_trial(CHANGE)
+    site.get(f"/v1/trials/{trial}", on="n2")
+    site.run("config rollout --abort")
+    assert recovery_of(site, trial)["recovered"]
+    assert "may be older than the trial" in recovery_of(site, trial, on="n2")["message"]
+    site.fail()
+    add_absent_lun(site)
+    assert recovery_of(site, trial)["message"] == "n2 does not know the state of absent yet"
+
+
 def test_a_failed_apply_reverts_the_change(site):
     (site.cluster.directory / "n2/etc/conf.d/99-local.conf").write_text("defaults {\n verbosity 2\n}\n")
     output = site.run("defaults set verbosity=3 --canary n2", 1)
