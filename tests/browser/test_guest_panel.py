@@ -113,7 +113,7 @@ def test_an_outdated_list_names_no_healthy_node(cluster: Cluster, visit: Any) ->
 
     page.route("**/v1/events?*", lambda route: route.abort("connectionrefused"))
     page.reload()
-    expect(page.locator(".guest-list")).to_have_css("filter", "grayscale(1)", timeout=SLOW_MS)
+    expect(page.locator("main")).to_have_css("filter", "grayscale(1)", timeout=SLOW_MS)
     expect(healthy_on).to_have_text("unknown")
 
 

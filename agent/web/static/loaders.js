@@ -13,6 +13,8 @@ const GRACE_MS = 2000;
 const SLOW_LOAD_MS = 3000;
 /** Client errors that a retry can fix: the user may log in again, or the agent may be less busy. */
 const TRANSIENT_STATUSES = new Set([401, 408, 429]);
+/** Errors that deny access, for example from a proxy. They do not answer the request, so data that was loaded before gets old. */
+const DENIED_STATUSES = new Set([403, 421]);
 
 /** Return whether the agent rejected the request itself, so that a retry would not help. */
 const isRejection = ({ status }) => status >= 400 && status < 500 && !TRANSIENT_STATUSES.has(status);
@@ -124,7 +126,8 @@ class Loader {
       error = thrown;
     }
     loaders.setRunning(this, false);
-    if (error === null || (error instanceof Problem && isRejection(error))) this.#handleResponse(error);
+    const lostAccess = this.readAt !== null && DENIED_STATUSES.has(error?.status);
+    if (error === null || (error instanceof Problem && isRejection(error) && !lostAccess)) this.#handleResponse(error);
     else this.#handleFailure(error);
     if (Date.now() - this.startedAt >= SLOW_LOAD_MS) loaders.changed();
   }

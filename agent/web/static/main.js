@@ -1,8 +1,9 @@
-// The application shell: routes the URL fragment to a panel, owns the event stream, and warns when the displayed data is stale.
+// The application shell: routes the URL fragment to a panel, and owns the event stream and the session.
 
-import { logOut, Problem, UNREACHABLE } from "./api.js";
+import { logOut, Problem } from "./api.js";
 import { attr, button, escapeInvisible, fill, h, text } from "./dom.js";
 import { keepFocus } from "./focus.js";
+import { watchFreshness } from "./freshness.js";
 import { Headlines } from "./headlines.js";
 import { LiveConnection, LiveResource } from "./live.js";
 import { loaders } from "./loaders.js";
@@ -10,21 +11,12 @@ import { Navigation } from "./navigation.js";
 import { cardsModule, DEFAULT_PANEL, detailModule, panelModule, PANELS, preload } from "./panels.js";
 import { ProblemLine } from "./problems/line.js";
 import { verdictOf } from "./problems/verdict.js";
-import { formatTime, localize, t } from "./strings.js";
+import { localize, t } from "./strings.js";
 import { setTabTitle, startTabCounter } from "./tab_counter.js";
-import { commandText, messageText, messageView } from "./widgets/command.js";
+import { messageView } from "./widgets/command.js";
 import { dialog } from "./widgets/dialog.js";
 import { dismissErrors, formatError, notice } from "./widgets/notices.js";
 import { showWriteWarnings } from "./write_warnings.js";
-
-/** The panel that displays each API resource, by the first path segment after `/v1/`. */
-const PANEL_BY_RESOURCE = {
-  matrix: "multipath", luns: "multipath", san: "san", config: "configuration", overrides: "configuration", options: "configuration", storages: "configuration",
-  render: "configuration", conflicts: "conflicts", history: "history", rollout: "history", nodes: "nodes", members: "nodes", cluster: "nodes", events: "events",
-  guests: "guests", tasks: "tasks", incidents: "incidents", status: "overview", audit: "audit", trials: "history",
-};
-/** How long reconnecting may take before the banner appears. */
-const BANNER_DELAY_MS = 1000;
 
 const live = new LiveConnection();
 const navigation = new Navigation(document.getElementById("nav"), document.getElementById("subnav"));
@@ -162,50 +154,7 @@ function showVerdict() {
   text(link, label);
 }
 
-// -- connection status and session -------------------------------------------------------------------------------------
-
-let bannerTimer = 0;
-
-function showConnection() {
-  clearTimeout(bannerTimer);
-  const connection = document.getElementById("connection");
-  attr(connection, "data-state", live.state);
-  text(connection, t(live.lagging.length ? "connection.behind" : `connection.${live.state}`));
-  const isStale = live.since !== null || ["stale", "logged-out"].includes(live.state);
-  const delayBanner = live.state === "connecting" && document.getElementById("stale").hidden;
-  if (isStale && delayBanner) bannerTimer = setTimeout(() => showStale(true), BANNER_DELAY_MS);
-  else showStale(isStale);
-}
-
-function showStale(isStale) {
-  const stale = document.getElementById("stale");
-  document.body.classList.toggle("is-stale", isStale);
-  if (live.state === "logged-out" && !live.lagging.length) commandText(stale, staleText());
-  else if (isStale) messageText(stale, staleText());
-  stale.hidden = !isStale;
-}
-
-/** Return the banner text: since when the data may be stale, and why. */
-function staleText() {
-  const since = live.since ? formatTime(live.since) : "";
-  if (live.lagging.length) {
-    const read = live.lagging.filter((loader) => loader.since !== null);
-    const unread = live.lagging.filter((loader) => loader.since === null);
-    return [read.length && t("stale.behind", { since, ...describeLag(read) }), unread.length && t("stale.unread", describeLag(unread))].filter(Boolean).join(" ");
-  }
-  if (live.state === "logged-out") return t("stale.logged-out", { since });
-  return t("stale.lost", { since }) + (live.error && live.error.code !== UNREACHABLE ? ` (${live.error.message})` : "");
-}
-
-function describeLag(lagging) {
-  return { what: [...new Set(lagging.map(({ error: { path } }) => panelTitleFor(path)))].join(", "), why: formatError(lagging[0].error) };
-}
-
-function panelTitleFor(path) {
-  if (!path) return t(`nav.${parseRoute().panel}`); // without a path, assume the current panel: a view first loads its data while it is visible
-  const first = path.split(/[/?]/)[2];
-  return Object.hasOwn(PANEL_BY_RESOURCE, first) ? t(`nav.${PANEL_BY_RESOURCE[first]}`) : path;
-}
+// -- session -----------------------------------------------------------------------------------------------------------
 
 let version = null;
 
@@ -222,9 +171,8 @@ function showSelf(me) {
 
 localize(document);
 keepFocus(main);
-showConnection();
+watchFreshness(live, () => parseRoute().panel);
 showVerdict();
-live.on("state", showConnection);
 loaders.recovered = (error) => dismissErrors((shownError) => formatError(shownError) === formatError(error));
 app.self.on("changed", showSelf);
 app.headlines.on("changed", showVerdict);

@@ -52,6 +52,11 @@ def test_the_first_paint_preloads_exactly_the_files_it_needs(panel: str) -> None
     assert set(re.findall(r'"([^"]+)"', listed)) == with_imports(f"panels/{panel}.js") - shell, "see the lists of prefetch.js"
 
 
+def test_one_module_marks_old_data_and_one_creates_the_dialogs_that_it_marks() -> None:
+    assert {name for name, text in TEXT.items() if "is-stale" in text} == {"freshness.js", "style.css"}
+    assert [name for name in SCRIPTS if re.search(r'h\("dialog"|showModal|showPopover', TEXT[name])] == ["widgets/dialog.js"]
+
+
 def test_only_files_of_the_page_are_served(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     for name in ("a/b.js", "c.py", "d.js~", ".e"):

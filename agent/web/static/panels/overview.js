@@ -12,7 +12,6 @@ export function mount(root, app) {
 class Overview {
   listsProblems = true;
   #app;
-  #root;
   #visible = false;
   /** The parts that the verdict does not wait for: a promise once they are requested, and the object once they have loaded. */
   #loadingCards = null;
@@ -20,7 +19,6 @@ class Overview {
 
   constructor(root, app) {
     this.#app = app;
-    this.#root = root;
     root.classList.add("overview");
     this.summary = new Summary(app);
     this.problems = new ProblemList(app);
@@ -49,7 +47,6 @@ class Overview {
     const { headlines } = this.#app;
     this.summary.paint();
     this.problems.paint();
-    this.#root.classList.toggle("outdated", !headlines.isCurrent);
     if (headlines.state === null) return;
     this.#loadingCards ??= this.#loadCards();
   }

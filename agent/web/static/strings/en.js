@@ -25,7 +25,7 @@ export default {
   "stale.reading": "still loading",
   "stale.fault": "internal error in this page",
   "stale.fault-hint": "If the error persists, reload the page",
-  "stale.logged-out": "The session ended at {since}. Open a new link from `pathmesh web-login` in this browser. This page then resumes automatically.",
+  "stale.logged-out": "The data shown is old, from {since}. The session has ended. Open a new link from `pathmesh web-login` in this browser. This page then resumes automatically.",
   "api.unreachable": "the agent is unreachable",
   "api.silent": "the agent has stopped responding",
   "api.late": "the agent did not respond within {seconds} seconds",

@@ -1,0 +1,73 @@
+"""Old data never looks current, on any panel or in any dialog."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from playwright.sync_api import Page, expect
+
+from scripts.cluster.patience import patient
+
+TOUR = Path(__file__).with_name("tour.js").read_text()
+LOOKS_CURRENT = """(place) => {
+  const found = new Set();
+  const isDialog = place.localName === "dialog";
+  const note = isDialog ? place.querySelector(".stale") : document.getElementById("stale");
+  if (!note?.checkVisibility() || !/The data shown is|Out of date/.test(note.textContent)) found.add("no note");
+  const hatching = getComputedStyle(isDialog ? place.querySelector("form") : place.parentElement, "::after").backgroundImage;
+  if (!hatching.includes("gradient")) found.add("no hatching");
+  const isGrey = (element) => element !== null && (getComputedStyle(element).filter === "grayscale(1)" || isGrey(element.parentElement));
+  for (const element of [...place.querySelectorAll("[data-state]"), document.getElementById("verdict")]) {
+    if (!element.checkVisibility()) continue;
+    if (place.contains(element) && !isGrey(element)) found.add("a state in colour");
+    const isHealthyIcon = element.matches(".mark, .marked") && ["healthy", "online", "in-sync", "active"].includes(element.dataset.state);
+    if (isHealthyIcon && !getComputedStyle(element, "::before").content.includes("?")) found.add("a healthy icon");
+  }
+  return [...found];
+}"""
+
+
+def looks_current(page: Page) -> list[str]:
+    """Return everything that looks current, on all panels and in all dialogs."""
+    return list(page.evaluate(f"() => window.tour.visit({LOOKS_CURRENT})"))
+
+
+def test_every_panel_and_dialog_is_marked_without_an_agent_and_without_a_session(site: Any, visit: Any, login_link: Any, axe: Any) -> None:
+    n1 = site[0].nodes[0]
+    page = visit(n1, loses=True, allowed=("status of 4",)).page
+    page.evaluate(TOUR)
+    dialogs = page.evaluate("() => window.tour.collect()")
+    assert len(dialogs) >= 5, dialogs
+    live = looks_current(page)
+    assert {"nodes: a healthy icon", "multipath: a state in colour", f"{dialogs[0]}: no note", "san: no hatching"} <= set(live)
+
+    n1.stop("agent")
+    expect(page.locator("#stale")).to_contain_text("No connection")
+    assert looks_current(page) == []
+
+    page.evaluate("() => { location.hash = '#/nodes'; }")
+    page.get_by_role("switch").first.click()
+    note = page.get_by_role("dialog").get_by_role("alert")
+    expect(note).to_contain_text("No connection")
+    n1.start_agent()
+    expect(note).to_contain_text("web-login", timeout=patient(15_000))
+    axe(page, "a dialog with old data")
+    page.keyboard.press("Escape")
+    expect(page.locator("dialog")).to_have_count(0)
+    assert looks_current(page) == []
+
+    page.context.new_page().goto(login_link(n1))
+    expect(page.locator("#stale")).to_be_hidden(timeout=patient(15_000))
+    assert {"nodes: a healthy icon", f"{dialogs[0]}: no note"} <= set(looks_current(page))
+
+
+@pytest.mark.parametrize("status", [403, pytest.param(500, marks=pytest.mark.nightly), pytest.param(None, marks=pytest.mark.nightly)])
+def test_one_request_that_keeps_failing_or_hangs_marks_every_panel(cluster: Any, visit: Any, status: int | None) -> None:
+    page = visit(cluster.nodes[0], "#/nodes?node=n1", allowed=("status of",)).page
+    page.get_by_role("switch").first.wait_for()
+    page.evaluate(TOUR)
+    page.route("**/v1/nodes", lambda route: route.fulfill(status=status, body="") if status else None)
+    expect(page.locator("#stale")).to_contain_text("Out of date: Nodes")
+    assert looks_current(page) == []
+    page.unroute("**/v1/nodes")
+    expect(page.locator("#stale")).to_be_hidden()
