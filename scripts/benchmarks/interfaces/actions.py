@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from scripts.benchmarks.interfaces.meters import Cost, IdleCost, cpu_cost, median_cost
-from scripts.benchmarks.interfaces.site import Site, State
+from scripts.benchmarks.interfaces.site import PATIENTLY, Site, State
 from scripts.benchmarks.support.harness import WAIT_SECONDS
 
 IMPORT = "config import {directory}/luns.cfg"
@@ -31,7 +31,7 @@ def _write(site: Site, line: str) -> Cost:
     """Run the command, and return the cost on the busiest node until all nodes have applied the change and have reported the result."""
     before = [site.agent_seconds(node) for node in site.nodes]
     began = time.monotonic()
-    client = site.command(line)
+    client = site.command(f"{PATIENTLY} {line}")
     site.wait_applied()
     # Only whole poll intervals have a known idle cost.
     poll = site.scale.poll_seconds
@@ -46,7 +46,7 @@ def _writing(line: str, state: State = State.HEALTHY) -> Action:
 
 def _refuse_import(site: Site) -> Cost:
     before = site.agent_seconds(site.first)
-    client = site.command("config import {directory}/one-line.txt", (1,), refusal="one-line.txt")
+    client = site.command(PATIENTLY + " config import {directory}/one-line.txt", (1,), refusal="one-line.txt")
     return Cost(1000 * client, 1000 * (site.agent_seconds(site.first) - before))
 
 

@@ -27,6 +27,8 @@ CHECK_SECONDS = 0.5
 """The pause between two questions of a wait. They count towards the agent's CPU time."""
 QUIET_SHARE = 0.05
 """An agent that uses less of a core is idle."""
+PATIENTLY = "--timeout 10m"
+"""On a busy machine, a costly write takes longer than a command waits by default."""
 _USAGE_STATUS = 2
 _UNKNOWN_STATUSES = (400, 404, 405)
 
@@ -105,7 +107,7 @@ class Site:
         if state is self.state:
             return
         if self.state is State.EMPTY and not self.first.get("/v1/config/wwids")["wwids"]:
-            self.command("config import {directory}/luns.cfg")
+            self.command(PATIENTLY + " config import {directory}/luns.cfg")
         if self.state is State.OUTAGE:
             self._write_hosts(failed=False)
         else:
