@@ -4,7 +4,7 @@ import asyncio
 import itertools
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Protocol
@@ -22,12 +22,11 @@ from gossip.wire.transport import PeerDown, PeerUp, Transport, TransportEvent
 from store.codes.cluster import MESSAGE_TOO_LARGE, STORAGE_FAILED
 from store.codes.finding import Finding
 from store.codes.host import STOPPING
-from store.document import Options
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import Cell
 from store.limits import limit
 from store.replica.clocks import Dot
-from store.replica.edits import CHANGE, SignedEdit
+from store.replica.edits import SignedEdit
 
 
 def boottime_ms() -> int:
@@ -199,22 +198,10 @@ class Runner:
         if self._failure is not None and not self._failure.done():
             self._failure.set_exception(error)
 
-    async def submit(
-        self,
-        changes: Mapping[str, Options | None],
-        *,
-        reason: str = "",
-        kind: str = CHANGE,
-        covers: Mapping[str, tuple[Dot, ...]] | None = None,
-    ) -> Dot:
-        """Create an edit and return its dot once it is durable and applied. Raises PathmeshError with the engine's code on failure."""
-        (dot,) = await self.submit_parts([events.LocalEdit(0, changes, time.time(), reason, kind, covers or {})])
-        return dot
-
     async def submit_parts(self, edits: Sequence[events.LocalEdit], *, dry_run: bool = False) -> tuple[Dot, ...]:
-        """Like `submit`, but create several edits from the current state and commit them in one transaction, all or nothing.
+        """Create edits from the current state, all or nothing, and return their dots once they are durable and applied.
 
-        A dry run raises the same errors as a real write, but creates nothing.
+        Raises PathmeshError with the engine's code on failure. A dry run raises the same errors, but creates nothing.
         """
         if self._closed:
             raise UnavailableError("the agent is stopping", code=STOPPING)

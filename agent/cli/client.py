@@ -40,7 +40,6 @@ _QUESTION_SUFFIXES = ("/users", "/overrides/check", "/alerts/test", "/vote", "/w
 class Response(NamedTuple):
     """A response from the agent. Header names are in lower case."""
 
-    status: int
     headers: Mapping[str, str]
     body: bytes
 
@@ -126,7 +125,7 @@ class AgentClient:
                 self._on_change()
             if "pathmesh-unreplicated" in response.headers:
                 self._on_unreplicated()
-            return Response(response.status, {name.lower(): value for name, value in response.getheaders()}, response.read())
+            return Response({name.lower(): value for name, value in response.getheaders()}, response.read())
 
     def get(self, path: str, query: Mapping[str, str | None] | None = None) -> Any:
         """Send a GET request and return the parsed JSON body."""

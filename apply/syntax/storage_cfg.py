@@ -85,10 +85,6 @@ class ProxmoxStorage:
         is_for_host = self.nodes is None or not {name.lower() for name in names}.isdisjoint(node.lower() for node in self.nodes)
         return is_for_host and not self.disable
 
-    def connects(self, nqn: str, names: Collection[str]) -> bool:
-        """Return whether Proxmox VE connects the host with these names to the `portals` of this subsystem, also after a boot."""
-        return self.type == NVMEOF and self.subsysnqn == nqn and self.is_enabled_on(names)
-
     def manages_maps_on(self, names: Collection[str]) -> bool:
         """Return whether Proxmox VE adds every LUN of the storage's target to the allow-list of the host with these names."""
         return self.type == "iscsi" and self.managed_multipath and self.is_enabled_on(names)

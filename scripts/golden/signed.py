@@ -6,7 +6,7 @@ import msgspec
 
 from scripts.golden.sample_members import CLUSTER, SampleWriter, json_file, sample_actor, sample_key, sample_member
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.streams import OwnStream, head_body
+from store.health.streams import CellEntry, OwnStream, head_body
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.clocks import Dot
@@ -93,7 +93,7 @@ def head_files() -> Iterator[tuple[str, bytes]]:
             "head": stream.head,
             "map_hash": stream.map_hash,
             "size": stream.size,
-            "entries": tuple(stored.entry() for stored in stream.entries.values()),
+            "entries": tuple(CellEntry(stored.seq, stored.cell.decoded()) for stored in stream.entries.values()),
         }
         yield f"{name}.json", json_file(content)
 

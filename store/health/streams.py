@@ -164,12 +164,8 @@ class StoredEntry(msgspec.Struct, frozen=True, gc=False):
     digest: bytes
     size: int
 
-    def entry(self) -> CellEntry:
-        """Return the entry with its cell decoded."""
-        return CellEntry(self.seq, self.cell.decoded())
-
     def encodable(self) -> CellEntry:
-        """Return the entry for sending or writing to disk. It encodes like `entry`, but a packed cell is not decoded for that."""
+        """Return the entry for sending or writing to disk. A packed cell encodes like its decoded form, but is not decoded."""
         return CellEntry(self.seq, self.cell.encodable() if isinstance(self.cell, PackedCell) else self.cell.decoded())
 
 

@@ -327,7 +327,9 @@ def test_relayed_cells_encode_like_decoded_ones(sites: tuple[Site, Site, Site], 
     one.own.report([*cells(*LARGE, state), Cell("kind", "empty", state)], 0)
     two.pull(one)
     relayed = two.health.streams["n1"]
-    assert msgspec.msgpack.encode(relayed.delta(None, 0).cells) == msgspec.msgpack.encode([e.entry() for e in relayed.entries.values()])
+    assert msgspec.msgpack.encode(relayed.delta(None, 0).cells) == msgspec.msgpack.encode(
+        [CellEntry(e.seq, e.cell.decoded()) for e in relayed.entries.values()]
+    )
 
 
 def test_newer_content_restarts_the_reassembly(sites: tuple[Site, Site, Site]) -> None:

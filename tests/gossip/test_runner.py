@@ -41,7 +41,7 @@ from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
 from store.replica.replica import Replica
 from tests.support.edits import Scribe
-from tests.support.stand_ins import make_runner
+from tests.support.stand_ins import make_runner, submit_edit
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -180,7 +180,7 @@ async def test_an_edit_is_answered_when_it_is_durable_and_then_pushed(bench: Ben
     await bench.start()
     bench.connect_peer()
     bench.log.unblocked.clear()
-    waiting = asyncio.ensure_future(bench.runner.submit(lun("a"), reason="because"))
+    waiting = asyncio.ensure_future(submit_edit(bench.runner, lun("a"), reason="because"))
     await asyncio.sleep(0)
     assert not waiting.done()
     assert not any(message.edits for _, message in bench.transport.sent if isinstance(message, Delta))
@@ -197,34 +197,34 @@ async def test_an_edit_is_answered_when_it_is_durable_and_then_pushed(bench: Ben
 async def test_a_disk_that_fails_is_the_submitters_error_and_an_alarm(bench: Bench) -> None:
     bench.log.fault = UnavailableError("no space", code="disk-full")
     with pytest.raises(PathmeshError, match="no space") as caught:
-        await bench.runner.submit(lun("a"))
+        await submit_edit(bench.runner, lun("a"))
     assert caught.value.code == "storage-failed"
     assert [a.code for a in bench.alarms] == ["storage-failed"]
     bench.log.fault = None
-    assert (await bench.runner.submit(lun("a"))).counter == 1, "the number of the one that was lost"
+    assert (await submit_edit(bench.runner, lun("a"))).counter == 1, "the number of the one that was lost"
 
 
 async def test_a_refusal_carries_the_engines_code(bench: Bench) -> None:
     with pytest.raises(PathmeshError) as caught:
-        await bench.runner.submit({"k" * 400: {}})
+        await submit_edit(bench.runner, {"k" * 400: {}})
     assert caught.value.code == "edit-too-large"
 
 
 async def test_a_cancelled_submitter_affects_nothing_else(bench: Bench) -> None:
     bench.log.unblocked.clear()
-    gone = asyncio.ensure_future(bench.runner.submit(lun("a")))
+    gone = asyncio.ensure_future(submit_edit(bench.runner, lun("a")))
     await asyncio.sleep(0)
     gone.cancel()
     await asyncio.wait([gone])
     bench.log.unblocked.set()
     await soon("the edit is applied", lambda: bench.engine.replica.registers.value("wwid/1") == {"alias": "a"})
-    assert (await bench.runner.submit(lun("b"))).counter == 2
+    assert (await submit_edit(bench.runner, lun("b"))).counter == 2
 
 
 async def test_stopping_waits_for_the_disk_and_answers_all_submitters(bench: Bench) -> None:
     bench.log.unblocked.clear()
-    first = asyncio.ensure_future(bench.runner.submit(lun("a")))
-    second = asyncio.ensure_future(bench.runner.submit(lun("b")))
+    first = asyncio.ensure_future(submit_edit(bench.runner, lun("a")))
+    second = asyncio.ensure_future(submit_edit(bench.runner, lun("b")))
     await asyncio.sleep(0)
     stopping = asyncio.ensure_future(bench.runner.stop())
     await asyncio.sleep(0.01)
@@ -237,7 +237,7 @@ async def test_stopping_waits_for_the_disk_and_answers_all_submitters(bench: Ben
     assert caught.value.code == "stopping"
     assert len(bench.log.log) == 1
     with pytest.raises(UnavailableError):
-        await bench.runner.submit(lun("c"))
+        await submit_edit(bench.runner, lun("c"))
     beat = bench.engine.health.own.stream.head
     bench.runner.observe([Cell("k", "i", "healthy")])
     assert bench.engine.health.own.stream.head == beat, "events are not taken any more"
@@ -308,7 +308,7 @@ async def test_a_withdrawn_node_neither_receives_nor_sends(bench: Bench) -> None
     bench.receive(Ping(1))
     bench.runner.dispatch(PeerUp(bench.peer.curve_key))
     calls = len(bench.transport.calls)
-    await bench.runner.submit({"member/n9": member_value(Scribe.member("n9"))})
+    await submit_edit(bench.runner, {"member/n9": member_value(Scribe.member("n9"))})
     bench.runner.observe([Cell("multipath.map", "m1", "healthy")])
     bench.runner.dispatch(Tick())
     assert bench.transport.sent == [] and bench.engine.counters["messages_received"] == received
@@ -327,7 +327,7 @@ async def test_a_bug_in_a_commit_ends_the_loop(bench: Bench) -> None:
     await bench.start()
     await asyncio.sleep(0)
     bench.log.fault = RuntimeError("a bug")
-    waiting = asyncio.ensure_future(bench.runner.submit(lun("a")))
+    waiting = asyncio.ensure_future(submit_edit(bench.runner, lun("a")))
     assert bench.task is not None
     with pytest.raises(RuntimeError, match="a bug"):
         await asyncio.wait_for(bench.task, patient(5))
@@ -351,7 +351,7 @@ async def test_a_refused_send_is_reported_to_the_engine_and_retried(bench: Bench
     await bench.start()
     bench.connect_peer()
     bench.transport.accepting = False
-    await bench.runner.submit(lun("a"))
+    await submit_edit(bench.runner, lun("a"))
     assert bench.engine.counters["sends_refused"] >= 1
     bench.transport.accepting = True
     bench.transport.sent.clear()
@@ -388,7 +388,7 @@ async def test_a_message_that_cannot_be_encoded_stops_nothing(bench: Bench, monk
         raise codec.BadMessage("too large", oversized=True)
 
     monkeypatch.setattr(codec, "encode_message", too_large)
-    await bench.runner.submit(lun("a"))
+    await submit_edit(bench.runner, lun("a"))
     assert "message-too-large" in [a.code for a in bench.alarms]
 
 
@@ -411,7 +411,7 @@ async def test_a_ping_is_answered_and_a_removed_member_is_disconnected(bench: Be
     bench.connect_peer()
     bench.receive(Ping(7))
     assert bench.kinds()[-1] == "Pong"
-    await bench.runner.submit({"member/n2": member_value(bench.peer) | {"state": "retired"}})
+    await submit_edit(bench.runner, {"member/n2": member_value(bench.peer) | {"state": "retired"}})
     assert bench.transport.calls[-1] == ("remove", bench.peer.curve_key)
 
 
@@ -455,12 +455,12 @@ async def test_every_engine_event_is_recorded(bench: Bench, monkeypatch: pytest.
     monkeypatch.setattr(bench.engine, "handle", watched)
     await bench.start()
     bench.connect_peer()
-    await bench.runner.submit(lun("a"))
+    await submit_edit(bench.runner, lun("a"))
     bench.transport.accepting = False
     bench.runner.observe([Cell("k", "i", "healthy")])
     bench.log.fault = UnavailableError("no space", code="disk-full")
     with pytest.raises(PathmeshError):
-        await bench.runner.submit(lun("b"))
+        await submit_edit(bench.runner, lun("b"))
     kinds = [type(event) for event in recorded(bench)]
     assert kinds == [type(event) for event in events]
     assert {PeerUp, MessageReceived, LocalEdit, Committed, SendRefused, LocalSnapshot} <= set(kinds)

@@ -3,6 +3,8 @@
 The constructors have no such defaults, because a forgotten argument would silently switch off a safeguard in the product.
 """
 
+import time
+
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.last_snapshot import LastSnapshot
 from agent.edits.writer import EditWriter
@@ -19,6 +21,7 @@ from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.path_facts import NoFacts
 from apply.volumes.unmounts import Unmounts
 from gossip.connection_failures import ConnectionFailures
+from gossip.events import LocalEdit
 from gossip.runner import Runner
 from scripts.memory_records import MemoryRecords
 
@@ -133,3 +136,9 @@ def make_storage_loop(state, view, programs, **parts):
         "storage_cfg": None,
     }
     return StorageLoop(state, view, programs, **stand_ins | parts)
+
+
+async def submit_edit(runner, changes, *, reason=""):
+    """Create one edit without the writer's checks, and return its dot once it is durable and applied."""
+    (dot,) = await runner.submit_parts([LocalEdit(0, changes, time.time(), reason)])
+    return dot

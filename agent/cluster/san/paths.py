@@ -151,11 +151,6 @@ class SanNode(Struct, frozen=True):
         """Whether the report is current."""
         return self.freshness is Freshness.FRESH
 
-    @property
-    def complete(self) -> bool:
-        """Whether the report covers all LUNs that the node uses."""
-        return not self.gaps
-
     def observes(self, pattern: Pattern) -> bool:
         """Return whether the states in one of this node's patterns are current observations."""
         return self.fresh and pattern.known and pattern.attachment is not LunAccess.DIRECT

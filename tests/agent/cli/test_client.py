@@ -176,7 +176,7 @@ def test_deeply_nested_json_is_an_invalid_response() -> None:
     body = b"[" * 100_000
     assert ApiError.from_response(400, "application/json", body).code == "failed"
     with pytest.raises(AgentUnreachable):
-        Response(200, {}, body).json()
+        Response({}, body).json()
 
 
 @pytest.mark.parametrize(

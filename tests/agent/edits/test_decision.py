@@ -12,6 +12,7 @@ from agent.edits import decision
 from agent.edits.write_errors import EditRejected
 from agent.edits.writer import ExpectedDigests
 from gossip.events import Publish
+from tests.support.stand_ins import submit_edit
 
 pytestmark = pytest.mark.anyio
 
@@ -43,7 +44,7 @@ class Race:
     async def prepare(self, *remote_changes: Any) -> None:
         """Give both nodes a large configuration, and make the peer's further edits."""
         for changes in ({A: {}, B: {}, **OTHER_LUNS}, *remote_changes):
-            await self.peer.runner.submit(changes)
+            await submit_edit(self.peer.runner, changes)
         self.undelivered = list(self.peer.log.edits)
         self.deliver()
 

@@ -12,6 +12,7 @@ from agent.edits.writer import ExpectedDigests
 from store.document import WWID_PREFIX, Options
 from store.errors import UsageError
 from store.limits import LIMITS, Limit
+from tests.support.stand_ins import submit_edit
 
 pytestmark = pytest.mark.anyio
 
@@ -94,7 +95,7 @@ async def test_an_edit_that_arrives_during_validation_is_detected(memory_cluster
     async def interrupted(work: Any) -> Any:
         monkeypatch.setattr(writer, "run_in_worker", aside)
         result = await aside(work)
-        await node.runner.submit({"defaults": {"comment": "meanwhile"}})
+        await submit_edit(node.runner, {"defaults": {"comment": "meanwhile"}})
         return result
 
     changes: Mapping[str, Options | None] = {"overrides": {"text": "devices {\n}\n"}}  # overrides affect all LUNs

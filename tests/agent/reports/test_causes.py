@@ -31,6 +31,7 @@ from tests.agent.problems_of import alert_collector
 from tests.agent.reports import reported_san
 from tests.agent.reports.reported_san import A0, A1, B0, B1, LUNS, NODES, PORTS, IsDown, San, lun_cell, path, ports
 from tests.support.nodes import make_settings
+from tests.support.stand_ins import submit_edit
 
 pytestmark = pytest.mark.anyio
 
@@ -212,7 +213,7 @@ async def test_the_maintenance_of_a_portal_explains_only_its_own_missing_session
     lun = Cell(MULTIPATH_MAP, LUNS[0], "degraded", (PATH_FAILED,), {"paths": {**no_paths(), "usable": 1}, "path_list": listed})
     node.runner.observe([lun])
     await node.writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
-    await node.runner.submit({"storage/net": {"type": "iscsi", "portal": "10.0.1.1", "target": "iqn.2026-01.example:a"}})
+    await submit_edit(node.runner, {"storage/net": {"type": "iscsi", "portal": "10.0.1.1", "target": "iqn.2026-01.example:a"}})
     await set_part_maintenance(node.view, node.writer, "10.0.1.1", on=True)
     for missing, silenced in (("10.0.1.1:3260", True), ("10.0.2.1:3260", False)):
         node.runner.observe(

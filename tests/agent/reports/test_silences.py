@@ -20,6 +20,7 @@ from store.kv import MemoryRecords
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.pasting import commands_in
 from tests.agent.reports.reported_san import A0, A1, B0, LUNS, San, ports
+from tests.support.stand_ins import submit_edit
 
 pytestmark = pytest.mark.anyio
 HOUR = 3600
@@ -97,7 +98,7 @@ async def test_acceptances_of_every_kind_are_counted(san: San) -> None:
         "ack/n1/3600gone": paths,
         "ack/_size/3600gone": {"bytes": "512"},
     }
-    await san.n1.runner.submit(counted | ended)
+    await submit_edit(san.n1.runner, counted | ended)
     assert san.n1.status()["acceptances"] == {"paths": 3, "namespaces": 1, "disk": 1, "size": 1, "san": 1, "audit": 1, "confirmation": 1}
     for text in (" ".join(san.screen().split()), (await san.check()).summary):
         assert "accepted: 1 audit warning" in text and "the paths of 3 LUNs" in text

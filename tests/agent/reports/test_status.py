@@ -29,7 +29,7 @@ from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.cluster.view.random_maps import NODES, RandomMaps
 from tests.support.node_facts import node_facts_cell
 from tests.support.nodes import make_settings
-from tests.support.stand_ins import make_view
+from tests.support.stand_ins import make_view, submit_edit
 from tests.support.waiting import until
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -154,7 +154,7 @@ async def test_retired_nodes_are_left_out(memory_cluster: Any) -> None:
 async def test_configuration_problems_and_alarms_are_listed_together(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.alarms.raise_alarm(Finding("diverged", "differs"))
-    await node.runner.submit({"storage/vg": {"type": "lvm", "base": f"gone:{A}", "vgname": "v"}})
+    await submit_edit(node.runner, {"storage/vg": {"type": "lvm", "base": f"gone:{A}", "vgname": "v"}})
     codes = [p["code"] for p in node.status()["config"]["problems"]]
     assert codes[-1] == "diverged" and "broken-base" in codes
 
@@ -203,7 +203,7 @@ async def test_the_cached_status_equals_a_freshly_built_one(memory_cluster: Any,
     for _ in range(80):
         ages.update(n1=rng.random(), n2=rng.choice([None, 77.0]))
         if (what := rng.random()) < 0.45:
-            await node.runner.submit(random_edit(rng))
+            await submit_edit(node.runner, random_edit(rng))
         elif what < 0.9:
             node.runner.observe(random_cells(rng, node.view.config.apply_digest))
         else:
@@ -223,11 +223,11 @@ async def test_the_cached_status_equals_a_freshly_built_one(memory_cluster: Any,
 
 async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    await node.runner.submit({f"wwid/{wwid}": {"nodes": "n1"} for wwid in LUNS})
+    await submit_edit(node.runner, {f"wwid/{wwid}": {"nodes": "n1"} for wwid in LUNS})
     applied = Cell(MULTIPATH_APPLY, "config", "healthy", (), {"applied": node.view.config.apply_digest})
     node.runner.observe([applied, *(Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS[1:])])
     await status_body(node.shown())
-    await node.runner.submit({f"wwid/{LUNS[1]}": {"alias": "other"}})
+    await submit_edit(node.runner, {f"wwid/{LUNS[1]}": {"alias": "other"}})
     node.view.matrix._mark_dirty()
     assert {name for _, name in node.view.matrix._dirty} == set(LUNS[:2]), "its own, and the one that is pending instead of missing"
 
@@ -249,7 +249,7 @@ async def test_a_change_while_the_response_is_encoded_is_not_in_it(memory_cluste
 
 async def test_a_change_after_the_causes_were_built_is_in_all_parts_of_the_response(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    await node.runner.submit({f"wwid/{LUNS[-1]}": {}})
+    await submit_edit(node.runner, {f"wwid/{LUNS[-1]}": {}})
     node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
     asked = asyncio.create_task(status_body(node.shown()))
     await asyncio.sleep(0)

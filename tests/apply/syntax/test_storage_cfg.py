@@ -157,14 +157,13 @@ def test_storages_beyond_the_bounds_are_listed() -> None:
 NQN = "nqn.2010-06.com.example:array1"
 
 
-def test_an_nvmeof_storage_connects_its_nodes_to_its_subsystem() -> None:
+def test_an_nvmeof_storage_has_its_nodes_its_subsystem_and_its_portals() -> None:
     text = f"nvmeof: fabric\n\tsubsysnqn {NQN}\n\tportals 192.0.2.10,[2001:db8::1]:4421,array\n\tnodes n1\n"
     [storage] = read_storage_cfg(text).storages
     assert storage.shared and storage.portals == ("192.0.2.10:4420", "[2001:db8::1]:4421")
-    assert storage.connects(NQN, ["n1"])
-    assert not storage.connects(NQN, ["n2"]) and not storage.connects(f"{NQN}2", ["n1"])
-    for other in (f"{text}\tdisable\n", text.replace("nvmeof", "lvm")):
-        assert not read_storage_cfg(other).storages[0].connects(NQN, ["n1"])
+    assert storage.subsysnqn == NQN
+    assert storage.is_enabled_on(["n1"]) and not storage.is_enabled_on(["n2"])
+    assert not read_storage_cfg(f"{text}\tdisable\n").storages[0].is_enabled_on(["n1"])
 
 
 @pytest.mark.parametrize("wwid", ["eui.00a0b0c0d0e0f001", "uuid.5e1f0000-0000-4000-8000-000000000001"])

@@ -455,7 +455,9 @@ def test_a_stored_stream_is_not_fresh_until_a_heartbeat_arrives() -> None:
     source.report([cell("m1", detail={"paths": {"usable": 1}}), cell("m2")], 0)
     source.report([cell("m1")], 0)
     held = decode_stream(encode_stream(holder_of(source)), 50)
-    assert [e.entry() for e in held.entries.values()] == [e.entry() for e in source.stream.entries.values()]
+    assert [CellEntry(e.seq, e.cell.decoded()) for e in held.entries.values()] == [
+        CellEntry(e.seq, e.cell.decoded()) for e in source.stream.entries.values()
+    ]
     assert held.map_hash == source.stream.map_hash
     assert held.head == source.stream.head
     fresh = [held.fresh]

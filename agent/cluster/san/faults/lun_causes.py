@@ -45,7 +45,7 @@ def _lun_causes(
 
     Each comes with the number of its down paths in the last reports of silent nodes.
     """
-    dead = _dead_on_sound_links(san, losses, states)
+    dead = _dead_on_sound_links(losses, states)
     silent_paths = _last_dead_paths(san, [link for _, links in dead for link in links], ages)
     paths: dict[str, dict[str, int]] = defaultdict(dict)
     beside_others: set[str] = set()
@@ -113,7 +113,7 @@ def _sound_links(loss: Loss, states: LinkStates) -> list[Link]:
     return [link for link in up if link not in states.failing]
 
 
-def _dead_on_sound_links(san: San, losses: Sequence[Loss], states: LinkStates) -> list[tuple[Loss, list[Link]]]:
+def _dead_on_sound_links(losses: Sequence[Loss], states: LinkStates) -> list[tuple[Loss, list[Link]]]:
     """Return the LUNs without a path, each with those links of its down paths that are up and not failing."""
     dead = []
     for loss in losses:

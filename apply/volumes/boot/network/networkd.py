@@ -51,7 +51,6 @@ class _Address(msgspec.Struct, rename="pascal"):
 class _Status(msgspec.Struct, rename="pascal"):
     name: str
     network_file: str = ""
-    network_file_dropins: list[str] = []
     addresses: list[_Address] = []
 
 
@@ -59,10 +58,9 @@ class _File(NamedTuple):
     """A file with its drop-ins."""
 
     path: Path
-    parts: list[Path]
     sections: list[tuple[str, Section]]
     is_loaded: bool
-    """Whether all parts are older than the running daemon."""
+    """Whether the file and its drop-ins are older than the running daemon."""
 
 
 def fill_plan(host: NetworkHost, plan: Plan, generated: Mapping[str, str]) -> None:
@@ -116,7 +114,7 @@ class _Networkd:
                 sections = [section for part in parts for section in sections_of(text_of(part))]
             except ValueError:
                 continue
-            files.append(_File(path, parts, sections, self._started is not None and not self._host.changed_since(parts, self._started)))
+            files.append(_File(path, sections, self._started is not None and not self._host.changed_since(parts, self._started)))
         return files
 
     def _status(self, name: str) -> _Status | None:

@@ -8,6 +8,7 @@ import pytest
 from agent.base.statedir.bootstrap import init_cluster
 from agent.main import open_agent
 from tests.support.nodes import make_settings
+from tests.support.stand_ins import submit_edit
 
 
 @pytest.mark.anyio
@@ -15,7 +16,7 @@ async def test_a_pending_edit_does_not_make_an_orderly_stop_look_like_a_crash(tm
     settings = make_settings(tmp_path)
     await asyncio.to_thread(init_cluster, settings, "n1", "san")
     async with open_agent(settings) as agent:
-        writing = asyncio.create_task(agent.node.runner.submit({"defaults": {"polling-interval": "7"}}))
+        writing = asyncio.create_task(submit_edit(agent.node.runner, {"defaults": {"polling-interval": "7"}}))
         await asyncio.sleep(0)
     await writing
     async with open_agent(settings) as agent:

@@ -16,6 +16,7 @@ from store.health.cells import MULTIPATH_MAP
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.features.incidents.night import NightHosts
 from tests.support.hanging_disk import hanging_disks
+from tests.support.stand_ins import submit_edit
 
 pytestmark = pytest.mark.slow
 
@@ -51,7 +52,7 @@ def problems(document):
 def test_every_interface_of_both_nodes_blames_the_node_that_stores_nothing(mode, stalled, other, states):
     with running(mode) as (cluster, _, alerts):
         with hanging_disks(cluster, stalled):
-            cluster._loop.run_until_complete(cluster._nodes[other].runner.submit({"ack/x": {"n": "1"}}))
+            cluster._loop.run_until_complete(submit_edit(cluster._nodes[other].runner, {"ack/x": {"n": "1"}}))
             cluster.wait(55)
             assert problems(cluster.get("/v1/status")) == [("error", "disk-hangs", stalled)]
             cluster.wait(40)

@@ -8,7 +8,7 @@ from agent.cluster.view import cluster_view as module
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.writer import ExpectedDigests
 from store.health.cells import MULTIPATH_MAP, Cell
-from tests.support.stand_ins import make_view
+from tests.support.stand_ins import make_view, submit_edit
 
 pytestmark = pytest.mark.anyio
 LUNS = {f"wwid/3600{number:02}": {"alias": f"l{number}x"} for number in range(12)}
@@ -43,7 +43,7 @@ async def test_derived_configuration_data_is_computed_before_it_is_requested(mem
     monkeypatch.setattr(module, "VIEW_BATCH_SIZE", 3)
     monkeypatch.setattr("agent.cluster.view.matrix.rows.VIEW_BATCH_SIZE", 3)
     node = memory_cluster("n1")["n1"]
-    await node.runner.submit(LUNS)
+    await submit_edit(node.runner, LUNS)
     await node.view.prepare_config()
     model, text = node.view.model_cache(LUNS, {}), node.view.text_cache(LUNS)
     assert node.view.config.model is model and node.view.config.text is text

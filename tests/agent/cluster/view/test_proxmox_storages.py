@@ -7,6 +7,7 @@ import pytest
 from agent.cluster.view.reported_storages import ReportedProxmoxStorages
 from apply.config.expected_nodes import Consumer, ProxmoxNodes
 from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES, STORAGE, Cell
+from tests.support.stand_ins import submit_edit
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -42,7 +43,7 @@ async def report_and_wait(cluster: Any, name: str, at: str, *cells: Cell) -> Non
 async def test_luns_and_rows_follow_the_reported_storages(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
     node = cluster["n1"]
-    await node.runner.submit({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}})
+    await submit_edit(node.runner, {f"wwid/{A}": {}, "storage/san": {"type": "multipath"}})
     assert node.view.config.expected[A].source == "fallback"
     await report_and_wait(cluster, "n2", "n1", storages_cell(["n1", "n2"], vmdata=[A]), health_cell("healthy"))
     await until("the LUN's nodes follow", lambda: node.view.config.expected[A].nodes == {"n1", "n2"})
@@ -56,7 +57,7 @@ async def test_luns_and_rows_follow_the_reported_storages(memory_cluster: Any) -
     [found] = row.findings
     assert (row.state, found.code, found.nodes) == ("partial", "proxmox-missing", ("n1",))
     assert "vmpool" in found.message and "`pvesm status --storage vmdata`" in found.hint
-    await node.runner.submit({f"wwid/{A}": {"nodes": "n3"}})
+    await submit_edit(node.runner, {f"wwid/{A}": {"nodes": "n3"}})
     assert node.view.config.expected[A].source == "explicit"
 
 

@@ -7,6 +7,7 @@ import pytest
 from agent.cluster.view.reported_storages import ReportedVolumeGroups
 from agent.host.apply_loop import retained_wwids
 from store.health.cells import MULTIPATH_MAP, STORAGE_GROUPS, Cell
+from tests.support.stand_ins import submit_edit
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -34,7 +35,7 @@ async def report_and_wait(cluster: Any, name: str, at: str, *cells: Cell) -> Non
 async def test_a_group_reported_by_another_node_determines_the_expected_nodes_of_its_lun(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     node = cluster["n1"]
-    await node.runner.submit({f"wwid/{A}": {}, "storage/vm": {"type": "lvm", "vgname": "vg", "nodes": "n1"}})
+    await submit_edit(node.runner, {f"wwid/{A}": {}, "storage/vm": {"type": "lvm", "vgname": "vg", "nodes": "n1"}})
     assert node.view.config.expected[A].source == "none"
     row = node.view.matrix.rows(MULTIPATH_MAP)[A]
     assert row.nodes == {}

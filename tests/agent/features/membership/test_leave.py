@@ -11,6 +11,7 @@ from agent.features.membership.leave import DEPARTED_META_KEY, Departure
 from scripts.golden.sample_members import sample_member
 from store.errors import PathmeshError, UnavailableError
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
+from tests.support.stand_ins import submit_edit
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -100,7 +101,7 @@ async def test_any_role_may_leave_and_waits_for_peers_to_confirm(three: Any, lea
         await until("the others know", lambda other=other: three[other].members.status_of(name, 0) == "left")
     assert leaving.meta == {DEPARTED_META_KEY: b"1"} and leaving.node.log.edits[-1].edit.reason == "sold"
     with pytest.raises(PathmeshError) as caught:
-        await three[name].runner.submit({"ack/x": {"n": "1"}})
+        await submit_edit(three[name].runner, {"ack/x": {"n": "1"}})
     assert caught.value.code == "left"
 
 

@@ -33,6 +33,7 @@ from store.replica.auth.members import MemberState, member_value
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.problems_of import current_diagnosis
 from tests.support.nodes import make_settings
+from tests.support.stand_ins import submit_edit
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -259,7 +260,7 @@ async def test_low_disk_space_and_open_files_are_checked(first: Any, monkeypatch
 
 async def test_open_conflicts_are_counted(first: Any, cluster: Any) -> None:
     for node in cluster.nodes.values():
-        await node.runner.submit({"defaults": {"polling-interval": node.name[1:]}})
+        await submit_edit(node.runner, {"defaults": {"polling-interval": node.name[1:]}})
 
     def conflict() -> bool:
         for node in cluster.nodes.values():

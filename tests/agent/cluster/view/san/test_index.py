@@ -93,7 +93,7 @@ def test_a_disk_without_a_map_is_listed_but_does_not_clear_a_dead_port() -> None
     direct = direct_disk_cells([DirectDisk("d", "sdx", IDS[0], confirmed=True)], 0)
     index = SanIndex(FakeView().report("n1", FACTS, map_cell("a", ONE_DOWN), map_cell("b", ONE_DOWN), *direct))
     node = index.snapshot().nodes["n1"]
-    assert node.complete and [group.luns for group in node.groups if group.pattern.attachment is LunAccess.DIRECT] == [{"d"}]
+    assert not node.gaps and [group.luns for group in node.groups if group.pattern.attachment is LunAccess.DIRECT] == [{"d"}]
     assert [(cause.id, cause.kind) for cause in causes_of(index)] == [("fc:5001438000000001", "down")]
 
 
@@ -108,7 +108,7 @@ def test_a_report_is_incomplete_while_the_paths_of_a_lun_lead_to_different_disks
     index = SanIndex(view)
     assert index.snapshot().nodes["n1"].gaps == ("has a LUN whose paths lead to different disks",)
     view.report("n1", map_cell("a"))
-    assert index.snapshot().nodes["n1"].complete
+    assert not index.snapshot().nodes["n1"].gaps
 
 
 @pytest.mark.parametrize(("flag", "gap"), [("wrong-disk", ReportGap.WRONG_DISK), ("paths-unverified", ReportGap.UNVERIFIED_PATHS)])
