@@ -13,7 +13,7 @@ from agent.cluster.diagnosis.rows.builder import diagnosed_rows
 from agent.cluster.diagnosis.symptoms import Blame, explain_rows
 from agent.cluster.events.cause_events import SETTLE_SECONDS, CauseEvents
 from agent.cluster.events.matrix_events import MatrixEvents
-from agent.cluster.san.faults.remainder import Remainder
+from agent.cluster.san.faults.remainder import RemainingPaths
 from agent.cluster.view.connectivity import Connectivity
 from agent.edits.san_maintenance import set_part_maintenance
 from agent.reports.check import check_document
@@ -364,5 +364,5 @@ async def test_a_maintenance_is_not_planned_if_it_takes_the_last_path_of_a_lun(s
 async def test_a_part_whose_outages_belong_to_another_fault_exports_no_paths_left(san, monkeypatch) -> None:
     await san.report(ports(A0))
     assert len(await san.metrics("cause_paths_left")) == 1
-    monkeypatch.setattr(Remainder, "is_charged_to_others", True)  # test_overlaps.py shows when that is so.
+    monkeypatch.setattr(RemainingPaths, "is_charged_to_others", True)  # test_overlaps.py shows when that is so.
     assert len(await san.metrics("cause_paths")) == 1 and await san.metrics("cause_paths_left") == []
