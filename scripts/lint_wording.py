@@ -25,6 +25,7 @@ STORED_DATA_READERS = {
     "agent/features/incidents/old_names.py:without_misleading_names": "incidents store their steps as sentences, with the maps' names",
     "agent/cluster/view/reported_cells.py:node_facts": "the note that the previous release sends with its grouped maps",
     "store/codes/finding.py:decode_note": "a cell has the code of a note before its message",
+    "store/codes/hints.py:with_released_marks": "the previous release's hints have the place of a command only as words",
     "store/replica/snapshot_merge.py:reason_and_user": "the stored reason of a late edit",
 }
 """The functions that may read words, because a record or a node of the previous release has the fact in no other form."""
@@ -38,6 +39,7 @@ TYPOGRAPHY = {
     "agent/cli/terminal/output.py:printable": "escapes",
     "agent/cli/terminal/output.py:printable_line": "escapes",
     "store/wording.py": "capital letters and full stops",
+    "store/text_decoding.py:escape_undecoded_bytes": "escapes",
     "agent/web/static/typography.js": "capital letters and full stops",
     "agent/web/static/widgets/command.js": "the markup of commands",
     "store/codes/hints.py:placeholders": "the markup of a template",
@@ -45,6 +47,12 @@ TYPOGRAPHY = {
     "store/codes/hints.py:fill_placeholders": "the markup of a template",
     "store/codes/hints.py:fill_problem_ids": "the markup of a template",
     "store/codes/hints.py:fill_alternatives": "the markup of a template",
+    "store/codes/hints.py:fill_place": "the markup of a template",
+    "store/codes/hints.py:without_marks": "the markup of a template",
+    "store/codes/hints.py:marks_in": "the markup of a template",
+    "store/codes/hints.py:has_fixed_place": "the markup of a template",
+    "store/codes/hints.py:name_host": "the markup of a template",
+    "store/codes/hints.py:names_host": "a node has the same name in any sentence",
     "store/errors.py:append_hint": "a full stop between two hints",
     "store/errors.py:escape_unprintable": "escapes",
     "store/errors.py:redact_tokens": "a token has the same form in any sentence",

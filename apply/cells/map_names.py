@@ -5,6 +5,7 @@ from enum import StrEnum
 
 from apply.cells.audit.facts import Facts
 from store.codes.finding import Finding, Subject, finding
+from store.codes.hints import Marks, with_marks
 from store.codes.host import NAME_KEPT
 from store.health.detail import Detail
 
@@ -23,11 +24,12 @@ class KeptName(Detail, frozen=True, omit_defaults=True):
     """The description of a file that already has the wanted name."""
     step: str = ""
     """What the admin must do, if the code's own advice does not apply."""
+    marks: Marks = ()
 
     def to_finding(self) -> Finding:
         """Return the note about the name."""
         message = f"the map keeps the name {self.name!r} instead of {self.wanted!r}, because {self.reason}"
-        return finding(NAME_KEPT, message, self.step, about=Subject.LUN, ids=[self.wwid])
+        return finding(NAME_KEPT, message, with_marks(self.step, self.marks), about=Subject.LUN, ids=[self.wwid])
 
 
 class LvmFilters(Detail, frozen=True, omit_defaults=True):

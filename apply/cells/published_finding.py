@@ -15,6 +15,7 @@ from store.codes.advice import BY_HAND_MARKER, SEPARATOR, Advice, Hint, Role, St
 from store.codes.entry import Code
 from store.codes.finding import Finding, Note, Parameter, Parameters, decode_note, encode_note
 from store.codes.finding_json import MessageJson
+from store.codes.hints import Marks, marks_in, with_marks, with_released_marks
 from store.codes.table import advice_for
 from store.errors import PathmeshError
 from store.health.detail import Detail
@@ -27,6 +28,7 @@ class StepSpan(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True)
     length: Annotated[int, msgspec.Meta(ge=0)]
     retires: str = ""
     nodes: tuple[str, ...] = ()
+    marks: Marks = ()
 
 
 class NamedValue(msgspec.Struct, frozen=True, array_like=True):
@@ -61,7 +63,7 @@ class PublishedFinding(_TypedParts, frozen=True):
     def advised(self, hint: Hint) -> Self:
         """Return a copy with this hint."""
         advice = as_advice(hint)
-        spans = tuple(StepSpan(step.role.value, len(step.text), step.retires, step.nodes) for step in advice.steps)
+        spans = tuple(StepSpan(step.role.value, len(step.text), step.retires, step.nodes, marks_in(step.template)) for step in advice.steps)
         return msgspec.structs.replace(self, hint=advice.text, spans=UNSET if _has_table_hint(self.code, advice.text) else spans)
 
     @property
@@ -124,13 +126,14 @@ def _has_table_hint(code: str, hint: str) -> bool:
 @lru_cache(maxsize=256)
 def _read_steps(hint: str, spans: tuple[StepSpan, ...]) -> Advice:
     """Return the steps of a hint. Unless they are known and cover it exactly, any part may lose data, so the whole hint is quoted."""
-    quoted = Advice.of(Step(hint, Role.QUOTED))
+    quoted = Advice.of(Step(with_released_marks(hint), Role.QUOTED))
     steps, start = [], 0
     for span in spans:
         if span.role not in tuple(Role):
             return quoted
         marker = BY_HAND_MARKER if span.role == Role.BY_HAND else ""
-        steps.append(Step(hint[start + len(marker) : start + span.length], Role(span.role), span.retires, span.nodes))
+        template = with_marks(hint[start + len(marker) : start + span.length], span.marks)
+        steps.append(Step(template, Role(span.role), span.retires, span.nodes))
         start += span.length + len(SEPARATOR)
     advice = Advice.of(*steps)
     return advice if advice.text == hint and start == len(hint) + len(SEPARATOR) else quoted

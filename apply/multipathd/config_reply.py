@@ -31,7 +31,7 @@ _HEADER = re.compile(r"\n*(\w+) \{\n")
 _DEVICES = re.compile(r"^devices \{\n(?:\t.*\n)*\}$", re.MULTILINE)
 _HINT = (
     "Pathmesh cannot verify the configuration, so it changes nothing more on this host. It still monitors the paths. "
-    "Run `multipathd show config local` there, and look for an unusual value at that place"
+    "Run `multipathd show config local` <place:there>, and look for an unusual value at that place"
 )
 
 

@@ -117,7 +117,7 @@ def is_refused_since_first_release(plan: Plan) -> bool:
 
 def repeated_refusal(old: ApplyOutcome) -> ApplyOutcome:
     """Return the outcome of that release with the step that ends the refusal."""
-    hint = "Run `pathmesh apply --now` on this node to apply the configuration. The maps keep their names"
+    hint = "Run `pathmesh apply --now` <place:on this node> to apply the configuration. The maps keep their names"
     errors = (error.advised(hint) if _is_about_all_names(error) else error for error in old.errors)
     return msgspec.structs.replace(old, errors=tuple(errors))
 

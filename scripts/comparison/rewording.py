@@ -20,10 +20,10 @@ _OF_OTHER_PROGRAMS = ("apply/simulated/", "agent/demo/", "store/database/", "sto
 _ENGLISH = re.compile(
     r"(?<![\w`<|=-])(?:the|an?|is|are|was|has|have|no|not|cannot|of|to|on|with|its|it|and|or|for|from|does|run)(?![\w`>|=-])", re.IGNORECASE
 )
-_NO_MESSAGE = re.compile(r"\n|\b(?:SELECT|CREATE|INSERT|UPDATE|DELETE)\b|^No such file")
-"""The content of a file, SQL, and the C library's words."""
-_PART = re.compile(r"(`)|\{[^{}\s]*\}|(?<![^\s(\"'])([A-Za-z][a-z]+)(?=[.,:;?)\"']*(?:\s|$))")
-"""Group 1 begins or ends a command, and group 2 is a plain word. The other alternative skips the field of a template."""
+_NO_MESSAGE = re.compile(r"\n|\b(?:SELECT|CREATE|INSERT|UPDATE|DELETE)\b|^No such file|^for \w+ in .*; do ")
+"""The content of a file, SQL, the C library's words, and a loop of the shell."""
+_PART = re.compile(r"(`)|\{[^{}\s]*\}|<\w+:|(?<![^\s(\"':])([A-Za-z][a-z]+)(?=[.,:;?)>\"']*(?:\s|$))")
+"""Group 1 begins or ends a command, and group 2 is a plain word. The other alternatives skip a template's field, and the kind of a mark."""
 _SEARCHES = {"compile", "search", "match", "fullmatch", "sub", "findall", "finditer", "startswith", "endswith", "partition", "split"}
 _LETTER_OR_COMMAND = re.compile(r"(`[^`\n]*`)|[A-Za-z]")
 

@@ -9,6 +9,7 @@ You can reword any step, because rules read only roles and traits. Follow these 
 - Never compare or search a hint outside this package. If a rule needs a new fact, add a role or a trait to `Advice`.
 - Extend a finding's hint with `Advice.of(item.advice, ...)`. `item.hint` and `hint_for` are text, and have no roles.
 - Put a command in backticks. `store/codes/commands.py` makes data of those of Pathmesh, and `steps_json` gives a response its `steps`.
+- Mark the words that say where a host's command runs, as in `<place:on that node>` (see `store/codes/hints.py`).
 - Build a step that differs between distributions with `for_each_distribution`.
 - Pass a text of a user or a host through `shell_command` or `in_sentence`, so that it cannot become a command.
 - Cells and records carry a hint as a `PublishedFinding` (`apply/cells/published_finding.py`). Keep the previous release's markers in it.

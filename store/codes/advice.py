@@ -9,7 +9,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, NamedTuple
 
 from store.codes.commands import Command, pathmesh_commands
-from store.codes.hints import fill_problem_ids
+from store.codes.hints import fill_problem_ids, without_marks
 
 if TYPE_CHECKING:
     from store.codes.finding_json import CommandJson, StepJson
@@ -49,7 +49,7 @@ class Step(NamedTuple):
     @property
     def text(self) -> str:
         """The step as it is shown."""
-        return BY_HAND_MARKER + self.template if self.role is Role.BY_HAND else self.template
+        return without_marks(BY_HAND_MARKER + self.template if self.role is Role.BY_HAND else self.template)
 
     @property
     def commands(self) -> list[Command]:
@@ -151,7 +151,7 @@ def as_advice(hint: Hint) -> Advice:
 
 def text_of(hint: Hint) -> str:
     """Return a hint as text, to show or to publish it."""
-    return hint if isinstance(hint, str) else hint.text
+    return without_marks(hint) if isinstance(hint, str) else hint.text
 
 
 def steps_json(hint: Hint) -> "list[StepJson]":

@@ -24,13 +24,13 @@ LEFT = MEMBERSHIP_CODES.warning(
 RETIRED = MEMBERSHIP_CODES.error(
     "retired",
     "this node was retired from the cluster and is read-only",
-    "Stop the agent, or let the node join again. `pathmesh doctor` on that node lists the commands",
+    "Stop the agent, or let the node join again. `pathmesh doctor` <place:on that node> lists the commands",
     outdates_view=True,
 )
 NAME_TAKEN = MEMBERSHIP_CODES.error(
     "name-taken",
     "this node is read-only because another node has its name",
-    "Let this node join again under another name. `pathmesh doctor` on that node lists the commands",
+    "Let this node join again under another name. `pathmesh doctor` <place:on that node> lists the commands",
     outdates_view=True,
 )
 MEMBER_FORGOTTEN = MEMBERSHIP_CODES.warning(
@@ -61,7 +61,7 @@ CONFIG_BEHIND = MEMBERSHIP_CODES.error(
 NODE_BEHIND = MEMBERSHIP_CODES.warning(
     "node-behind",
     "the node is online, but lacks a change and has stored none for a minute or more",
-    "Run `pathmesh doctor` on that node, and check that the disk of its state directory works and has space",
+    "Run `pathmesh doctor` <place:on that node>, and check that the disk of its state directory works and has space",
     harmless_in_trial=True,
 )
 LEVEL_ABOVE = MEMBERSHIP_CODES.error(
@@ -128,7 +128,7 @@ DISK_LOW = MEMBERSHIP_CODES.warning(
 AGENT_UNREACHABLE = MEMBERSHIP_CODES.error(
     "agent-unreachable",
     "the agent on this node is not responding",
-    "Run `systemctl status pathmesh` on this host. To use the agent's socket, you must be root or in the group pathmesh",
+    "Run `systemctl status pathmesh` <place:on this host>. To use the agent's socket, you must be root or in the group pathmesh",
 )
 
 ALARM_CODES = CodeGroup(
@@ -156,8 +156,8 @@ EQUIVOCATION = ALARM_CODES.error(
 CLONE = ALARM_CODES.error(
     "clone",
     "two agents used the same node identity, and the newer one was ignored",
-    "If the copy is still running, stop its agent, or let it join again under another name. To find it, run `pathmesh doctor` on each "
-    "host that was cloned or restored from that node. After the copy has stopped, this problem is shown for up to an hour",
+    "If the copy is still running, stop its agent, or let it join again under another name. To find it, run `pathmesh doctor` "
+    "<fixed:on each host> that was cloned or restored from that node. After the copy has stopped, this problem is shown for up to an hour",
 )
 EDITS_REFUSED = ALARM_CODES.warning(
     "edits-refused",

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from store.codes.advice import Advice, Hint, Role, Step, as_advice, steps_json, text_of
 from store.codes.entry import Code, Severity
-from store.codes.hints import NODE, commands_in, fill_placeholders, name_host, names_other_host, placeholders, runs_on_host
+from store.codes.hints import NODE, commands_in, fill_placeholders, has_fixed_place, name_host, names_host, placeholders, runs_on_host
 from store.codes.sentence import Sentence
 from store.codes.table import CODE_TABLE, advice_for, lookup_condition
 from store.wording import position_prefix
@@ -259,12 +259,15 @@ def _with_hosts(advice: Advice, nodes: tuple[str, ...], hosts: str) -> Advice:
     """Return the advice with the nodes in its host-specific steps. The first of those names them, unless a step already names a host."""
     steps = list(advice.steps)
     places = [index for index, step in enumerate(steps) if runs_on_host(step.template)]
-    if not places or names_other_host(advice.text, hosts):
+    if not places or any(has_fixed_place(step.template) for step in steps):
+        return advice
+    is_named = names_host(advice.text, NODE) or names_host(advice.text, hosts)
+    if not is_named and any(names_host(advice.text, node) for node in nodes[:_MAX_NAMED_HOSTS]):  # the command is only for that node
         return advice
     for index in places:
         steps[index] = steps[index]._replace(nodes=steps[index].nodes or nodes)
-    first = steps[places[0]]
-    steps[places[0]] = first._replace(template=name_host(first.template, hosts, advice.text))
+    if not is_named:
+        steps[places[0]] = steps[places[0]]._replace(template=name_host(steps[places[0]].template, hosts))
     return advice.with_steps(steps)
 
 

@@ -2,6 +2,9 @@
 
 A hint in the code table is a template. Its commands are in backticks, and a word in capitals inside a command is a placeholder, as in
 `multipathd resize map MAP`. Outside commands only NODE is a placeholder, because words such as LUN are ordinary text there.
+
+Two marks say where a command runs, and are shown as their words. The affected nodes replace `<place:on that node>` once they are known.
+`<fixed:on each node>` stays, and keeps the affected nodes out of the hint.
 """
 
 import re
@@ -19,9 +22,12 @@ _HOST_COMMAND = re.compile(
     r"|pathmesh (?:alerts test|apply|doctor|lun accept-adapter|render|settings check|storage (?:de)?activate))(?: [^`]*)?`"
 )
 """Commands whose effect or answer depends on the host that runs them. The other `pathmesh` commands work on every node."""
-_HOST_COMMAND_AND_PLACE = re.compile(rf"({_HOST_COMMAND.pattern})(?: (?:there|on th(?:is|at) (?:node|host))\b)?")
-"""A host command and words such as "on this node" after it, which are wrong when the hint is shown on another node."""
-_VAGUE_PLACE = re.compile(r"(?<=` )(?:there|on that node)\b")
+_HOST_COMMAND_AND_PLACE = re.compile(rf"({_HOST_COMMAND.pattern})(?: <place:[^<>]*>)?")
+_MARK = re.compile(r"<(place|fixed):([^<>`]*)>")
+_RELEASED_PLACE = re.compile(r"(?<=` )(?:(there|on th(?:is|at) (?:node|host))\b|on (?:each|every) node)")
+
+Marks = tuple[tuple[int, str], ...]
+"""The marks of a template with their positions in it. Cells carry them beside the text, which the previous release shows as it is."""
 
 
 def placeholders(hint: str) -> set[str]:
@@ -64,10 +70,30 @@ def fill_if_unique(hint: str, placeholder: str, candidates: Sequence[str]) -> st
 
 
 def fill_place(hint: str, hosts: str) -> str:
-    """Return the hint with these hosts, if there are any, in place of "there" or "on that node" after a command."""
-    if not hosts:
-        return hint
-    return _VAGUE_PLACE.sub(lambda _: f"on {hosts}", hint)
+    """Return the hint with these hosts, if there are any, in its marked places."""
+    return _MARK.sub(lambda mark: f"on {hosts}" if hosts and mark[1] == "place" else mark[0], hint)
+
+
+def without_marks(hint: str) -> str:
+    """Return the hint as it is shown."""
+    return _MARK.sub(r"\2", hint) if "<" in hint else hint
+
+
+def marks_in(hint: str) -> Marks:
+    """Return the marks that `without_marks` removes."""
+    return tuple((mark.start(), mark[0]) for mark in _MARK.finditer(hint))
+
+
+def with_marks(text: str, marks: Marks) -> str:
+    """Undo `without_marks`."""
+    for start, mark in marks:
+        text = text[:start] + mark + text[start + len(without_marks(mark)) :]
+    return text
+
+
+def with_released_marks(text: str) -> str:
+    """Return a hint of the previous release, which has its places only as words, with marks."""
+    return _RELEASED_PLACE.sub(lambda words: f"<{'place' if words[1] else 'fixed'}:{words[0]}>", text)
 
 
 def fill_problem_ids(hint: str, ids: Sequence[str]) -> str:
@@ -90,9 +116,14 @@ def fill_alternatives(hint: str, placeholder: str, values: Sequence[str]) -> str
     return _COMMAND_OR_NODE.sub(replace_part, hint)
 
 
-def names_other_host(hint: str, hosts: str) -> bool:
-    """Return whether a host command is meant for other nodes than these hosts, or only for some of them."""
-    return re.search(rf"{_HOST_COMMAND.pattern} on (?!th(?:e|is|at) |(?:{NODE}|{re.escape(hosts)})(?![\w-]))", hint) is not None
+def has_fixed_place(hint: str) -> bool:
+    """Return whether a hint has a command for other nodes than the affected ones."""
+    return "<fixed:" in hint
+
+
+def names_host(hint: str, name: str) -> bool:
+    """Return whether the name of a node, or NODE, occurs outside the commands of a hint."""
+    return re.search(rf"(?<![\w./-]){re.escape(name)}(?![\w-])", " ".join(hint.split("`")[::2])) is not None
 
 
 def runs_on_host(hint: str) -> bool:
@@ -100,8 +131,6 @@ def runs_on_host(hint: str) -> bool:
     return any(_HOST_COMMAND.match(f"`{command}`") for command in commands_in(hint))
 
 
-def name_host(hint: str, hosts: str, whole: str) -> str:
-    """Return a step's hint with the hosts named after its first host-specific command, unless the `whole` hint already names them."""
-    if re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", whole):
-        return hint
+def name_host(hint: str, hosts: str) -> str:
+    """Return a step's hint with the hosts named after its first host-specific command, instead of a marked place."""
     return _HOST_COMMAND_AND_PLACE.sub(lambda command: f"{command[1]} (on {hosts})", hint, count=1)

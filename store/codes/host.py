@@ -84,7 +84,7 @@ APPLY_CODES = CodeGroup(
 MONITOR_MODE = APPLY_CODES.info(
     "monitor-mode",
     "the node is in monitor mode, so Pathmesh changes nothing on its host",
-    'To let Pathmesh manage the host, check `pathmesh render --diff` there, set `multipath.mode = "manage"` in its settings, '
+    'To let Pathmesh manage the host, check `pathmesh render --diff` <place:there>, set `multipath.mode = "manage"` in its settings, '
     "and restart its agent",
 )
 HOLD_UNKNOWN = APPLY_CODES.warning(
@@ -149,8 +149,8 @@ NAME_KEPT = APPLY_CODES.info(
     "name-kept",
     "a map keeps its old name, because a rename could stop a mount, break an entry or change what LVM sees",
     "Do not use the new name in any file yet. Replace the old name in the guests and files that have it with the map's dm-uuid link, "
-    "and stop the map's mounts, automounts, encrypted volumes and bound units. Then run `pathmesh apply --now` on that node, or leave "
-    "the map unused for two minutes. A reboot renames only a map that the boot does not mount and whose old name is in no file. "
+    "and stop the map's mounts, automounts, encrypted volumes and bound units. Then run `pathmesh apply --now` <place:on that node>, or "
+    "leave the map unused for two minutes. A reboot renames only a map that the boot does not mount and whose old name is in no file. "
     "If the map is never free, undo the change of the alias or setting",
     not_in_effect=True,
 )
@@ -158,7 +158,7 @@ NAME_NEEDED = APPLY_CODES.warning(
     "name-needed",
     "a guest or an entry uses the new name of a map that still keeps its old one",
     "Change the guest or the entry to the map's dm-uuid link in /dev/disk/by-id before the guest or the host starts again. "
-    "To complete the rename instead, follow the step in `pathmesh apply` on that node",
+    "To complete the rename instead, follow the step in `pathmesh apply` <place:on that node>",
     no_incident=True,
 )
 QUEUEING_KEPT = APPLY_CODES.info(
@@ -202,7 +202,7 @@ MAP_AT_RISK = APPLY_CODES.warning(
 MAP_HARMED = APPLY_CODES.warning(
     "map-harmed",
     "an apply unintentionally removed or shrank a map, or changed its queueing",
-    "Check the map with `multipath -ll`. This warning ends after 15 minutes, or when you run `pathmesh apply --now` on that node",
+    "Check the map with `multipath -ll`. This warning ends after 15 minutes, or when you run `pathmesh apply --now` <place:on that node>",
 )
 MAP_CHANGED = APPLY_CODES.info(
     "map-changed",
@@ -224,7 +224,7 @@ RECONFIGURE_FAILED = APPLY_CODES.error(
 CHECKER_REJECTED = APPLY_CODES.error(
     "checker-rejected",
     "a new path checker failed all paths and was rolled back, so later changes wait",
-    "Revert the change, or select another checker. To try the same one again, run `pathmesh apply --now` on that node, "
+    "Revert the change, or select another checker. To try the same one again, run `pathmesh apply --now` <place:on that node>, "
     "which interrupts the map's I/O if the array rejects the checker",
 )
 APPLY_BEHIND = APPLY_CODES.warning(
@@ -388,7 +388,7 @@ ALERT_FAILED = NODE_NOTE_CODES.warning(
 ALERT_PROGRAM_UNSAFE = NODE_NOTE_CODES.warning(
     "alert-program-unsafe",
     "the alert program is not run, because other users can replace it",
-    "Check that nobody has changed the program, and protect it as `pathmesh settings check` on that node shows. "
+    "Check that nobody has changed the program, and protect it as `pathmesh settings check` <place:on that node> shows. "
     "Then run `pathmesh alerts test`",
     harmless_in_trial=True,
 )
@@ -420,7 +420,7 @@ SETTINGS_CHANGED = NODE_NOTE_CODES.info(
 UNIT_NOT_ENABLED = NODE_NOTE_CODES.info(
     "unit-not-enabled",
     "pathmesh.service is not enabled, so this host has no agent after a reboot",
-    "Run `systemctl enable --now pathmesh` on that node",
+    "Run `systemctl enable --now pathmesh` <place:on that node>",
 )
 NO_KERNEL_EVENTS = NODE_NOTE_CODES.warning(
     "no-kernel-events",

@@ -35,7 +35,8 @@ OVERRIDES_ACCESS = SETTINGS_CODES.warning(
 SHARED_KEY = SETTINGS_CODES.warning(
     "shared-reservation-key",
     "all nodes have the same reservation key, so fencing one node fences all",
-    "Run `pathmesh lun set LUN reservation-key=file`. Then run `multipathd setprkey map MAP key KEY` on each node, with a unique key",
+    "Run `pathmesh lun set LUN reservation-key=file`. Then run `multipathd setprkey map MAP key KEY` <fixed:on each node>, "
+    "with a unique key",
 )
 ALL_PORTS = SETTINGS_CODES.info(
     "all-ports",

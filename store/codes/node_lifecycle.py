@@ -80,7 +80,7 @@ DATABASE_LOCKED = STARTUP_CODES.error(
 DATABASE_READ_ONLY = STARTUP_CODES.error(
     "database-read-only",
     "the database cannot be written",
-    "Check the mount options and the file's owner. If `journalctl -k` on that host shows disk errors, repair the file system. "
+    "Check the mount options and the file's owner. If `journalctl -k` <place:on that host> shows disk errors, repair the file system. "
     "The agent cannot start until it can write, so do not restart a running agent before that",
 )
 DATABASE_REFUSED = STARTUP_CODES.error(
@@ -156,7 +156,7 @@ KEYS_NOT_WRITTEN = STARTUP_CODES.error(
 SETTINGS_INVALID = STARTUP_CODES.error(
     "settings-invalid",
     "the settings file is invalid",
-    "Run `pathmesh settings check` on this host to list every error",
+    "Run `pathmesh settings check` <place:on this host> to list every error",
 )
 SETTINGS_MISSING = STARTUP_CODES.error(
     "settings-missing",
@@ -171,12 +171,12 @@ SETTINGS_UNREADABLE = STARTUP_CODES.error(
 SETTING_IGNORED = STARTUP_CODES.warning(
     "setting-ignored",
     "a setting has no effect without another setting",
-    "Run `pathmesh settings check` on this host to see which setting is missing",
+    "Run `pathmesh settings check` <place:on this host> to see which setting is missing",
 )
 SECRET_FILE_OWNER = STARTUP_CODES.warning(
     "secret-file-owner",
     "a file with alert secrets is not owned by root",
-    "Run `pathmesh settings check` on this host to see which file it is",
+    "Run `pathmesh settings check` <place:on this host> to see which file it is",
 )
 FILE_LIMIT = STARTUP_CODES.warning(
     "file-limit",

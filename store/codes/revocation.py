@@ -61,7 +61,8 @@ KEY_FOREIGN = TRUST_CODES.error(
 KEY_REPLACED = TRUST_CODES.error(
     "key-replaced",
     "this node is read-only because it uses keys that were replaced",
-    "Restore a backup that was made after the key rotation, or let the node join again. `pathmesh doctor` on that node lists the commands",
+    "Restore a backup that was made after the key rotation, or let the node join again. "
+    "`pathmesh doctor` <place:on that node> lists the commands",
     outdates_view=True,
 )
 KEY_UNSIGNED = TRUST_CODES.warning(

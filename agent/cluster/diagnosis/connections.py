@@ -46,7 +46,7 @@ _WORDING = {
     ),
     FailureReason.SILENT: (
         "{own} connected to {peer} at {place}, but {peer} is silent",
-        "Run `pathmesh doctor` on {peer} to see whether its agent responds and can connect back. "
+        "Run `pathmesh doctor` <fixed:on {peer}> to see whether its agent responds and can connect back. "
         "Also check the address of {own} in `pathmesh node members` there",
     ),
     FailureReason.REPEATED_SILENCE: (

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from store.codes.finding import Parameter, Parameters
+from store.codes.hints import without_marks
 from store.replica.feature_level import FIRST_LEVEL
 from store.shell import shell_command
 from store.wording import capitalized
@@ -46,13 +47,13 @@ class Caveat(NamedTuple):
 
     @property
     def remedy(self) -> str:
-        """The steps as text."""
-        return ". ".join(self.step_texts())
+        """The steps as one template."""
+        return ". ".join(filter(None, (step.text() if isinstance(step, Retry) else step for step in self.steps)))
 
     def step_texts(self, command: Sequence[str] = (), *, is_waiting: bool = False) -> list[str]:
         """Return the steps. The arguments are those of `Retry.text`."""
         texts = (step.text(command, is_waiting=is_waiting) if isinstance(step, Retry) else step for step in self.steps)
-        return list(filter(None, texts))
+        return [without_marks(text) for text in texts if text]
 
     def text(self, *, is_waiting: bool = False) -> str:
         """Return the reason with its steps."""

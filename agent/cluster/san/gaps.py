@@ -20,8 +20,8 @@ class ReportGap(StrEnum):
 
 
 REMEDIES: dict[ReportGap, str | Retry] = {
-    ReportGap.NO_REPORT: WAIT._replace(after=", or run `pathmesh doctor` on that node"),
-    ReportGap.NO_MULTIPATHD: "Run `systemctl status multipathd` on that node",
+    ReportGap.NO_REPORT: WAIT._replace(after=", or run `pathmesh doctor` <place:on that node>"),
+    ReportGap.NO_MULTIPATHD: "Run `systemctl status multipathd` <place:on that node>",
     ReportGap.OMITTED_MAPS: "Remove the maps that it does not need",
     ReportGap.OMITTED_NAMESPACES: "Disconnect the namespaces that the node does not need",
     ReportGap.OMITTED_LOSSES: "Follow `pathmesh explain namespace-lost`",

@@ -14,7 +14,7 @@ from agent.responses.membership import ConnectionFailureJson, ReachJson
 from gossip.engine import Engine
 from gossip.peers.failure_detector import PeerStatus
 from gossip.wire.failures import FailureReason
-from store.codes.advice import steps_json
+from store.codes.advice import steps_json, text_of
 from store.health.cells import GOSSIP_REACH, Cell, CellView
 from store.health.detail import Detail
 
@@ -189,7 +189,12 @@ def with_own_failures(document: ReachJson, own: str, failures: Mapping[str, Expl
         rows.append(row | {"sees": sees})
     listed = [
         ConnectionFailureJson(
-            node=own, peer=peer, reason=failure.reason.value, message=failure.message, hint=failure.step, steps=steps_json(failure.step)
+            node=own,
+            peer=peer,
+            reason=failure.reason.value,
+            message=failure.message,
+            hint=text_of(failure.step),
+            steps=steps_json(failure.step),
         )
         for peer, failure in failures.items()
     ]

@@ -203,7 +203,7 @@ def _not_connected(node: Node, peer: Peer, failure: ExplainedFailure | None, sev
     if no_inbound and attempt_ms is not None and (age is None or attempt_ms - (now - age) > SESSION_ACTIVE_MS):
         problem = f"a host tried to connect with the old keys of {peer.name}, so it was probably restored from an older backup"
         hint = (
-            f"Run `pathmesh doctor` on {peer.name} for the next steps. If {peer.name} has a new address, "
+            f"Run `pathmesh doctor` <fixed:on {peer.name}> for the next steps. If {peer.name} has a new address, "
             f"first run `{shell_command('pathmesh', 'node', 'find', peer.name, 'ADDRESS')}` on {node.identity.name}"
         )
     elif failure is not None:

@@ -18,5 +18,5 @@ def unit_findings(settings: Settings) -> list[Finding]:
         return []
     start = Units(root).service("pathmesh.service").start
     if start is Start.MASKED:
-        return [finding(UNIT_NOT_ENABLED, hint="Run `systemctl unmask pathmesh && systemctl enable --now pathmesh` on that node")]
+        return [finding(UNIT_NOT_ENABLED, hint="Run `systemctl unmask pathmesh && systemctl enable --now pathmesh` <place:on that node>")]
     return [finding(UNIT_NOT_ENABLED)] if start is Start.DISABLED else []

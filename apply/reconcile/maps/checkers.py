@@ -98,7 +98,8 @@ def rejection_error(item: RejectedChecker, foreign: Mapping[str, str]) -> Findin
     hint: Hint = advice_for(CHECKER_REJECTED)
     if item.trial.former_settings is None:
         message += ". The host's own files select that checker, and no rollback changes them"
-        hint = f"{_step_for_own_files(item, foreign)}. Then run `pathmesh apply --now` on that node. Without the edit, that tries it again"
+        edit = _step_for_own_files(item, foreign)
+        hint = f"{edit}. Then run `pathmesh apply --now` <place:on that node>. Without the edit, that tries it again"
     return Finding(CHECKER_REJECTED, message, hint, ids=(item.wwid,))
 
 

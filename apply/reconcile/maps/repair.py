@@ -245,8 +245,8 @@ def _is_meant_to_queue(plan: Plan, live: DaemonSnapshot, wwid: str) -> bool:
 def _drift_note(wwid: str, name: str, differences: Mapping[str, str], risk: Blocker | None) -> Finding:
     command = shell_command("multipathd", "reload", "map", name)
     hint = (
-        f"When all paths work, run `{command}` on that node. If the queueing still differs, run `pathmesh apply --now` there. "
-        "If the kernel rejects the map's settings, `dmesg` shows why"
+        f"When all paths work, run `{command}` <place:on that node>. If the queueing still differs, run `pathmesh apply --now` "
+        "there. If the kernel rejects the map's settings, `dmesg` shows why"
     )
     if "path_grouping_policy" in differences:
         hint += ". If the groups stay, multipathd has detected ALUA and ignores the policy, so unset that option"

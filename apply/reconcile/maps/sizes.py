@@ -73,7 +73,7 @@ def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], no
     )
     hint = Advice.of(
         f"Restore any failed paths and run `{shell_command('pathmesh', 'lun', 'resize', wwid)}`",
-        Step(f"{_rescan(stale, node)}, then run `{shell_command('multipathd', 'resize', 'map', state.name)}` there", Role.BY_HAND),
+        Step(f"{_rescan(stale, node)}, then run `{shell_command('multipathd', 'resize', 'map', state.name)}` <place:there>", Role.BY_HAND),
         "The apply continues automatically",
     )
     return finding(MAP_AT_RISK, message, hint, ids=(wwid,), device=map_title(wwid, state), paths=abbreviate_names(stale))

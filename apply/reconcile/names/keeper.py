@@ -34,6 +34,7 @@ from apply.reconcile.unmanaged_maps import allows_luns_automatically, with_names
 from apply.reconcile.verify import truncate_errors
 from apply.volumes.names.model import Rename, RenameVerdict
 from store.codes.finding import Finding, finding
+from store.codes.hints import marks_in, without_marks
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
 
 FREE_SECONDS = 120.0
@@ -59,7 +60,8 @@ def keep_names(plan: Plan) -> Planning[Plan]:
         verdict = verdicts[rename.wwid]
         reason = verdict.obstacle or _delay(plan, rename, verdict, timers)
         if reason and _can_keep(plan, rename, even_if_removed=rename.wwid in activating):
-            kept[rename.wwid] = KeptName(rename.wwid, rename.old, rename.new, sanitize(reason), sanitize(verdict.needed_by), verdict.step)
+            step = without_marks(verdict.step), marks_in(verdict.step)
+            kept[rename.wwid] = KeptName(rename.wwid, rename.old, rename.new, sanitize(reason), sanitize(verdict.needed_by), *step)
         elif verdict.obstacle:
             errors.append(_refusal(rename, verdict))
     errors += _name_conflicts(plan.names, kept)

@@ -70,11 +70,11 @@ def waiting_note(withheld: Sequence[str], *, needs_consent: bool) -> Finding:
     """Return the note of an apply that waits. Unless it `needs_consent`, the node only has to catch up with the others."""
     changes = abbreviate_list(withheld, _MAX_LISTED) or "change files that this node's database does not know"
     message = "the apply is waiting, because this node's configuration may be incomplete, and it would {changes}"
-    steps = ["Run `pathmesh apply --now` on that node, which applies everything that removes, renames and shortens nothing"]
+    steps = ["Run `pathmesh apply --now` <place:on that node>, which applies everything that removes, renames and shortens nothing"]
     if needs_consent and withheld:
         steps.append(
-            "Check `pathmesh render --diff` there, and add what you want to keep to the configuration. "
-            "To accept the remaining changes, run `pathmesh apply --now --allow-removals` there while the other nodes are reachable"
+            "Check `pathmesh render --diff` <place:there>, and add what you want to keep to the configuration. "
+            "To accept the remaining changes, run `pathmesh apply --now --allow-removals` <place:there> while the other nodes are reachable"
         )
     elif not needs_consent:
         steps.insert(0, "The apply continues automatically when the other nodes are reachable")

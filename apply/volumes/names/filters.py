@@ -15,7 +15,7 @@ _GENERATED_NAME = "mpathz"
 _UUID_LINK = "/dev/disk/by-id/dm-uuid-"
 _MAX_DEVICES = 4
 """The number of a LUN's devices that one step lists. It bounds the size of a report, and the next step lists further ones."""
-_APPLY = "Then run `pathmesh apply --now` on that node"
+_APPLY = "Then run `pathmesh apply --now` <place:on that node>"
 
 
 def fixed_actions(filters: LvmFilters, names: Collection[str]) -> dict[str, str]:

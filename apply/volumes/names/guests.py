@@ -10,7 +10,7 @@ from store.errors import abbreviate_list
 
 _MAX_LISTED = 8
 _PARTITION = re.compile(r"(?:-part|p|_)?([0-9]{1,9})")
-_APPLY = "Then run `pathmesh apply --now` on that node"
+_APPLY = "Then run `pathmesh apply --now` <place:on that node>"
 
 
 class GuestDisk(NamedTuple):

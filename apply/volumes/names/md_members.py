@@ -13,7 +13,7 @@ from apply.volumes.names.mdadm_conf import ConfLine, listed_devices, matching_pa
 from apply.volumes.names.model import Blocker, Rename
 from apply.volumes.names.users import STABLE_LINK, NameUsers
 
-_APPLY = "If the initramfs has a copy of the file, update it. Then run `pathmesh apply --now` on that node"
+_APPLY = "If the initramfs has a copy of the file, update it. Then run `pathmesh apply --now` <place:on that node>"
 
 
 def md_obstacle(rename: Rename, listings: Iterable[MdListing]) -> Blocker | None:

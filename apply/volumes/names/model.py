@@ -37,11 +37,11 @@ class ClusterTool(StrEnum):
 _STEPS: Mapping[str, str] = {
     ClusterTool.SBD: (
         "Replace the name in SBD's settings with the device's dm-uuid link in /dev/disk/by-id. SBD reads them only when it starts, so "
-        "restart the cluster services on one node after another. Then run `pathmesh apply --now` on every node"
+        "restart the cluster services on one node after another. Then run `pathmesh apply --now` <fixed:on every node>"
     ),
     ClusterTool.PACEMAKER: (
         "Stop the Pacemaker resource, and edit it to use the new name or the device's dm-uuid link in /dev/disk/by-id. "
-        "Run `pathmesh apply --now` on every node, and then start the resource"
+        "Run `pathmesh apply --now` <fixed:on every node>, and then start the resource"
     ),
 }
 

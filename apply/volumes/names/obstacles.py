@@ -115,7 +115,7 @@ def judge_rename(rename: Rename, users: NameUsers, systemd: SystemdState) -> Ren
     if by_md := md_obstacle(rename, md_listings(users, rename.wwid, rename.old)):
         return verdict._replace(obstacle=by_md.reason, step=by_md.step)
     if unread := users.unread_program_file():
-        return verdict._replace(obstacle=unread, step="Make the file readable. Then run `pathmesh apply --now` on that node")
+        return verdict._replace(obstacle=unread, step="Make the file readable. Then run `pathmesh apply --now` <place:on that node>")
     if systemd.is_stopping:
         return verdict._replace(obstacle="the host is shutting down")
     # A pending mount may lead to any map, because its device or its link may not exist yet.

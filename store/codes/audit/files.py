@@ -22,5 +22,5 @@ NAME_WITHOUT_MAP = AUDIT_FILES_CODES.warning(
 HOST_PROBLEM = AUDIT_FILES_CODES.warning(
     "host-problem",
     "a host or one of its paths has a problem that `pathmesh doctor` reports",
-    "Run `pathmesh doctor` on that node",
+    "Run `pathmesh doctor` <place:on that node>",
 )

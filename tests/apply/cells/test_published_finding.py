@@ -155,3 +155,12 @@ def test_the_stored_sample_has_its_steps_and_parameters():
     facts = msgspec.json.decode((folder / "facts.json").read_bytes(), type=NodeFacts)
     assert error.to_finding() == progress.to_finding() == expected and progress.commands_lose_data is True
     assert [decode_note(note).parameters for note in read_notes(facts.notes, facts.note_values)] == [(), expected.parameters]
+
+
+def test_the_place_of_a_command_is_carried_beside_the_text():
+    text = "Run `pvs` on that node. By hand: run `vgs` on each node"
+    advice = Advice.of("Run `pvs` <place:on that node>", Step("run `vgs` <fixed:on each node>", Role.BY_HAND))
+    published = msgspec.json.decode(msgspec.json.encode(PublishedFinding("x").advised(advice)), type=PublishedFinding)
+    assert (published.hint, published.advice) == (text, advice)
+    released = PublishedFinding("x", hint="Run `pvs` on that node").to_finding()
+    assert released._replace(nodes=("n1",)).instructions() == "Run `pvs` (on n1)"

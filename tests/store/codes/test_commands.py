@@ -93,7 +93,7 @@ def test_a_step_has_the_nodes_of_its_host_specific_commands():
     assert nodes(Advice.of("Run `pathmesh status`", "Run `pathmesh apply`"), "n1", "n2") == [[], ["n1", "n2"]]
     assert nodes("Run `multipathd reload map MAP` on NODE", "n1", "n2") == [["n1"], ["n2"]]
     assert nodes("Run `pathmesh apply` on n1", "n1") == [["n1"]]
-    assert nodes("Run `pathmesh doctor` on n2", "n1") == [[]]
+    assert nodes("Run `pathmesh doctor` <fixed:on n2>", "n1") == [[]]
 
 
 def test_an_error_keeps_the_roles_of_its_advice():

@@ -65,8 +65,10 @@ def name_host(hint, *nodes):
 def test_a_host_command_names_its_hosts():
     assert finding(DAEMON_DOWN, nodes=["n1", "n2"]).json()["hint"].startswith("Run `systemctl start multipathd` (on n1, n2)")
     assert name_host("see `pathmesh matrix` and `min-paths`", "n1") == "see `pathmesh matrix` and `min-paths`"
-    for vague in ("there", "on this node", "on that node", "on this host"):
-        assert name_host(f"Run `pathmesh apply` {vague} to check", "n1") == "Run `pathmesh apply` (on n1) to check"
+    assert name_host("Run `pathmesh apply` <place:over there> to check", "n1") == "Run `pathmesh apply` (on n1) to check"
+    assert name_host("Run `pathmesh apply` <place:over there> to check") == "Run `pathmesh apply` over there to check"
+    assert name_host("Run `pathmesh apply` <fixed:everywhere>", "n1") == "Run `pathmesh apply` everywhere"
+    assert name_host("At NODE, run `pathmesh apply`", "n1") == "At NODE, run `pathmesh apply`"
     assert name_host("Run `nvme connect` on n1", "n1", "n2") == "Run `nvme connect` on n1", "the command has the address of n1"
     assert name_host("on n1: `pathmesh apply`", "n1") == "on n1: `pathmesh apply`"
     assert name_host("on n12 it works: `pathmesh apply`", "n1") == "on n12 it works: `pathmesh apply` (on n1)"

@@ -20,7 +20,7 @@ def iscsid_doubt(readings: Readings, link: Link) -> Caveat | None:
     if port_name(link.array_port) in facts.firmware_portals:
         return None
     return caveat(
-        "needs-iscsid", "iscsid is not running, so it would not return after an interruption", "Run `systemctl start iscsid` there"
+        "needs-iscsid", "iscsid is not running, so it would not return after an interruption", "Run `systemctl start iscsid` <place:there>"
     )
 
 

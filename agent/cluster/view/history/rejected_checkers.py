@@ -14,7 +14,7 @@ AppliedClock = Mapping[str, int]
 """The edits that a node has applied, as in its report."""
 
 _TRY_AGAIN = (
-    "To try the same checker again, run `pathmesh apply --now` on that node, which interrupts the map's I/O if the array rejects it"
+    "To try the same checker again, run `pathmesh apply --now` <place:on that node>, which interrupts the map's I/O if the array rejects it"
 )
 
 

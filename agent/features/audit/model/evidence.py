@@ -33,7 +33,7 @@ _DAEMON_STATES = {
 _NO_ANSWER = caveat(
     MAPS_UNKNOWN,
     "multipathd does not answer, or refuses this user",
-    "Check `systemctl status multipathd` on that node, and run Pathmesh as root",
+    "Check `systemctl status multipathd` <place:on that node>, and run Pathmesh as root",
 )
 
 

@@ -41,7 +41,7 @@ def test_each_check_has_its_own_code():
     assert len({check.code for check in CHECKS} & CONDITIONS.keys()) == len(CHECKS)
 
 
-@pytest.mark.parametrize("cure", ["`sed -i x`", "`umount x`", "`ping x`", "`e2fsck x` on this node"])
+@pytest.mark.parametrize("cure", ["`sed -i x`", "`umount x`", "`ping x`", "`e2fsck x` <place:on this node>"])
 def test_a_cure_names_the_node_that_must_run_it(cure):
     result = outcome(Warn("n1", "x", cure))._replace(check=CHECK._replace(code=SETTING_MISSES_LUN))  # host problems bring complete hints
     report = report_json([result], evidence_of(n1=[]), cluster="san", refreshed=True)
