@@ -25,7 +25,7 @@ def test_two_faults(cluster, visit, accessible, seed):
         card = page.locator(".problem").nth(index)
         expect(card.locator("h2")).to_have_text(problem["message"].replace("`", ""), ignore_case=True)
         expect(card).to_have_attribute("data-state", {"error": "failed", "warning": "degraded", "info": "pending"}[problem["severity"]])
-        assert (card.locator(".problem-accept").get_attribute("hidden") is None) == problem["acceptable"]
+        assert card.locator("[data-command=accept]").count() == problem["acceptable"]
         assert_guests_without_disk(card, problem)
 
     page.evaluate("location.hash = '#/audit'")

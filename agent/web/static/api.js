@@ -11,6 +11,7 @@ export class Problem extends Error {
     this.code = body.code || "refused";
     this.detail = this.message;
     this.hint = body.hint || "";
+    this.steps = body.steps || [];
     this.digest = body.digest;
     this.key = body.key;
     this.edit = body.edit;

@@ -9,7 +9,14 @@ const rank = ({ severity, broken }) => (severity === "error" ? 0 : 2) + (broken 
 export const translated = (item, field) => item[language === "de" ? `${field}_de` : field];
 
 /** Return warnings or gaps without those that the agent has folded into an earlier one, which then has the fields of its fold. */
-export const folded = (entries) => entries.filter((entry) => !entry.is_repeat).map((entry) => ({ text: entry.evidence ?? entry.reason, ...entry, steps: [entry.cure], ...entry.fold }));
+export const folded = (entries) => entries.filter((entry) => !entry.is_repeat)
+  .map((entry) => ({ text: entry.evidence ?? entry.reason, ...entry, ...entry.fold, cures: curesOf(entry) }));
+
+/** Return `{hint, steps}` for each cure. An entry's typed steps do not describe a fold whose members have different cures. */
+function curesOf({ cure, steps, fold }) {
+  if (!fold) return [{ hint: cure, steps }];
+  return fold.steps.map((hint) => ({ hint, steps: hint === cure ? steps : [] }));
+}
 
 /** Return all warnings, each with the `code` of its check. */
 export const allWarnings = ({ checks }) => checks.flatMap((check) => folded(check.warnings).map((warning) => ({ ...warning, code: check.code })));

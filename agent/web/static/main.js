@@ -11,6 +11,7 @@ import { Navigation } from "./navigation.js";
 import { cardsModule, DEFAULT_PANEL, detailModule, panelModule, PANELS, preload } from "./panels.js";
 import { ProblemLine } from "./problems/line.js";
 import { verdictOf } from "./problems/verdict.js";
+import { offerSteps } from "./steps/buttons.js";
 import { localize, t } from "./strings.js";
 import { setTabTitle, startTabCounter } from "./tab_counter.js";
 import { messageView } from "./widgets/command.js";
@@ -62,9 +63,10 @@ const app = {
   /** Show an API error. Bugs in the page go to the console instead, and the banner already reports a missing session. */
   showError(error) {
     if (!(error instanceof Problem)) reportError(error);
-    else if (error.status !== 401) notice(formatError(error), { error, view: messageView(error.message, {}, error.hint) });
+    else if (error.status !== 401) notice(formatError(error), { error, view: messageView(error.message, {}, error.hint, error.steps) });
   },
 };
+offerSteps(app);
 app.problemLine = new ProblemLine(app, document.getElementById("problem-line"));
 
 function address(panel, parameters = {}) {

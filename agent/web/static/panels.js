@@ -53,6 +53,9 @@ function loadStyle(name) {
   }));
 }
 
+/** Load all stylesheets, for a dialog that belongs to another panel. */
+export const loadStyles = () => Promise.all(LAZY_STYLES.map(loadStyle));
+
 /** Load a panel's module and the stylesheets that it needs. */
 export async function panelModule(name) {
   // A browser may cache a failed import, so a retry uses a different URL.
@@ -80,6 +83,6 @@ export async function preload() {
     if (!loaders.busy) break; // visible data has priority
   }
   if (!document.hidden) await new Promise(afterPaint);
-  for (const load of [cardsModule, detailModule]) await load().catch(() => {});
+  for (const load of [cardsModule, detailModule, () => import("./problems/accept.js")]) await load().catch(() => {});
   for (const name of Object.keys(PANELS)) await panelModule(name).catch(() => {}); // a failure is reported when the panel is opened
 }

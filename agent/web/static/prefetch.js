@@ -10,8 +10,7 @@ const MAX_AGE_MS = 5000;
 
 /** The modules that each panel needs beyond those of `index.html`. Requesting them together saves a round trip for each level of imports. */
 const OVERVIEW_MODULES = [
-  "panels/overview.js", "overview/problems.js", "overview/summary.js", "problems/accept.js",
-  "widgets/accept_form.js",
+  "panels/overview.js", "overview/problems.js", "overview/summary.js",
 ];
 const MULTIPATH_MODULES = [
   "panels/multipath.js", "multipath/cells.js", "multipath/columns.js", "multipath/grid.js", "multipath/matrix.js",

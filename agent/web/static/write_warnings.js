@@ -15,7 +15,7 @@ export function showWriteWarnings({ body, unreplicated, shown }) {
   const findings = findingsOf(body).filter(({ severity, message }) => severity !== "info" && !confirmed.has(message));
   for (const [first, ...alike] of Map.groupBy(findings, ({ code, message }) => code ?? message).values()) {
     const message = alike.length > 0 ? t("configuration.alike", { message: first.message, n: alike.length }) : first.message;
-    notice(message, { warning: true, view: messageView(message, { lang: "en" }, first.hint) });
+    notice(message, { warning: true, view: messageView(message, { lang: "en" }, first.hint, first.steps) });
   }
   if (body.unreached_nodes?.length) notice(t("shared.cancel-unreached", { nodes: abbreviate(body.unreached_nodes) }), { warning: true });
   if (body.maintenance && body.guests?.running.length) {

@@ -13,8 +13,9 @@ const idOf = ({ severity, key, option, message }) => `${severity} ${key} ${optio
 const severityLabel = (severity) => h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `);
 
 /** Render one finding as a list item. `suffix` is placed after the message. */
-export function findingView({ severity, message, hint }, suffix = null) {
-  return h("li", { class: "finding", "data-severity": severity }, severityLabel(severity), messageView(message), suffix, hint ? commandView(hint, { class: "hint" }, { about: message }) : null);
+export function findingView({ severity, message, hint, steps, node }, suffix = null) {
+  const stepView = hint ? commandView(hint, { class: "hint" }, { about: message, steps, node }) : null;
+  return h("li", { class: "finding", "data-severity": severity }, severityLabel(severity), messageView(message), suffix, stepView);
 }
 
 function groupView({ severity }) {

@@ -50,7 +50,7 @@ export class SaveBar {
     const [message, link] = this.error.children;
     link.hidden = error?.code !== "conflict-open";
     // Omit the hint if the link is shown, because the hint only lists the equivalent commands.
-    messageText(message, error?.message, link.hidden ? error?.hint : "");
+    messageText(message, error?.message, link.hidden ? error?.hint : "", error?.steps);
     if (!link.hidden) attr(link, "href", `#/conflicts?${new URLSearchParams({ key: error.key })}`);
     this.error.hidden = !error;
     this.save.disabled = busy || locked || changeLabels.length === 0 || problems.some(({ severity }) => severity === "error");

@@ -202,7 +202,8 @@ export class ConflictCard {
     if (problem.status === undefined) throw problem;
     this.#merge?.showProblems?.(problem.problems);
     const causes = problem.problems.length ? problem.problems : [problem];
-    messageText(this.error, causes.map(({ message }) => message).join("; "), causes.map(({ hint }) => hint).filter(Boolean).join("; "));
+    const hints = causes.map(({ hint }) => hint).filter(Boolean).join("; ");
+    messageText(this.error, causes.map(({ message }) => message).join("; "), hints, causes.flatMap(({ steps = [] }) => steps));
     this.error.hidden = false;
   }
 

@@ -141,7 +141,7 @@ export class HistoryEntry extends Expandable {
       if (revertingEdit) this.#app.notice(t("history.revert.done", { edit: shortEditId(revertingEdit) }));
     } catch (error) {
       if (!(error instanceof Problem) || error.status === 401) throw error;
-      fill(this.error, messageView(error.message, {}, error.hint), error.edit ? [" ", this.#link(error.edit)] : null);
+      fill(this.error, messageView(error.message, {}, error.hint, error.steps), error.edit ? [" ", this.#link(error.edit)] : null);
       this.error.hidden = false;
     } finally {
       this.undo.disabled = false;

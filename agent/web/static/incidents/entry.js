@@ -86,7 +86,7 @@ function detailView(app, incident, listed) {
 }
 
 /** Render why the paths were down. While the incident lasts, the sentence is the next step, which begins with the reason. */
-function reasonView(app, { reason, reason_code: code, hint }) {
+function reasonView(app, { reason, reason_code: code, hint, steps }) {
   if (!reason && !hint) return null;
   const problem = app.headlines.problems.find((candidate) => candidate.hint === hint);
   const { words, localized } = problem ? nextStep(problem) : { words: hint ?? reason, localized: false };
@@ -94,7 +94,7 @@ function reasonView(app, { reason, reason_code: code, hint }) {
   const lang = localized ? null : "en";
   return h("div", { class: "incident-reason" },
     h("h2", {}, code ? t("incidents.why.named", { reason: reasonName(code) }) : t("incidents.why")),
-    h("p", {}, hint ? commandView(sentence, { lang }, { about: reason, steps: problem?.steps }) : isolated(sentence, { lang })));
+    h("p", {}, hint ? commandView(sentence, { lang }, { about: reason, steps: problem?.steps ?? steps }) : isolated(sentence, { lang })));
 }
 
 function subjectLink(app, { kind, id, name }) {

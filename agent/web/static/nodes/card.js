@@ -91,7 +91,8 @@ export class NodeCard extends Expandable {
         const [icon, description, when] = item.children;
         for (const element of [item, icon]) attr(element, "data-state", isReachable(node) ? problem.state : "unknown");
         messageText(description.firstElementChild, problem.message === problem.code ? problem.code : `${problem.message} (${problem.code})`);
-        commandText(description.lastElementChild, problem.hint ? t("multipath.hint", { hint: problem.hint }) : "", { about: problem.message, steps: problem.steps });
+        const options = { about: problem.message, steps: problem.steps, node: this.#name };
+        commandText(description.lastElementChild, problem.hint ? t("multipath.hint", { hint: problem.hint }) : "", options);
         text(when, problem.since ? t("multipath.times", { n: problem.count, since: formatTime(problem.since) }) : "");
       });
     const { desired, applied, at } = node.apply;

@@ -1,8 +1,7 @@
 // The problems of the Overview, the worst first: what is broken, since when, who is affected and what to do.
 
-import { attr, button, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
+import { attr, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
 import { guestLabel } from "../multipath/guests.js";
-import { acceptProblem, canAccept } from "../problems/accept.js";
 import { abbreviate, describeProblem, durationText, nextStep, paintStep, paintTitle, SEVERITY_STATES, stepOptions } from "../problems/text.js";
 import { countsText, isNotable } from "../problems/verdict.js";
 import { isListedPart } from "../san/causes.js";
@@ -68,10 +67,9 @@ class ProblemCard {
     this.storages = isolated("");
     this.step = isolated("");
     this.link = h("a", { class: "problem-link" });
-    this.accept = button(t("accept.open"), () => this.#accept(id), { class: "small problem-accept" });
     this.rows = {
       storages: createRow("storages", this.storages),
-      step: createRow("step", this.step, this.accept),
+      step: createRow("step", this.step),
     };
     this.element = h("article", { class: "card problem" },
       h("h2", { class: "problem-heading" }, this.title), h("p", { class: "problem-original" }, this.original),
@@ -82,7 +80,7 @@ class ProblemCard {
 
   /** `parts` are those of the SAN, if they have been loaded. */
   update(problem, parts) {
-    const { headlines, me } = this.#app;
+    const { headlines } = this.#app;
     const cause = headlines.causes.find(({ id }) => id === problem.cause);
     const description = describeProblem(problem, cause, parts);
     for (const styled of [this.element, this.icon]) attr(styled, "data-state", SEVERITY_STATES[problem.severity]);
@@ -100,7 +98,6 @@ class ProblemCard {
     this.link.hidden = !panel;
     text(this.link, label);
     attr(this.link, "href", panel ? this.#app.address(panel, parameters) : null);
-    this.accept.hidden = !canAccept(problem) || !me?.may_write;
   }
 
   /** The guests without a disk have a row of their own. */
@@ -117,17 +114,6 @@ class ProblemCard {
       groups.push({ title: "guests", guests: [], count: 0, ...groups.pop(), note });
     }
     this.guestRows.forEach((row, index) => row.update(groups[index]));
-  }
-
-  async #accept(id) {
-    this.accept.disabled = true;
-    try {
-      if (await acceptProblem(id)) this.#app.notice(t("accept.done"));
-    } catch (error) {
-      this.#app.showError(error);
-    } finally {
-      this.accept.disabled = false;
-    }
   }
 }
 

@@ -152,17 +152,17 @@ function checkItem(check) {
 function gapItems(checks) {
   const gaps = new Map();
   for (const check of checks) {
-    for (const { where, text: reason, steps, accept = [], fold } of folded(check.not_checked.filter((gap) => !gap.is_limit))) {
+    for (const { where, text: reason, cures, accept = [], fold } of folded(check.not_checked.filter((gap) => !gap.is_limit))) {
       const message = located(where, reason);
-      if (!gaps.has(message)) gaps.set(message, { steps, affected: [], commands: [] });
+      if (!gaps.has(message)) gaps.set(message, { cures, affected: [], commands: [] });
       gaps.get(message).affected.push(check);
       gaps.get(message).commands.push(...(fold ? [fold.accept_command].filter(Boolean) : accept.map((entry) => entry.command)));
     }
   }
-  return [...gaps].map(([message, { steps, affected, commands }]) => {
+  return [...gaps].map(([message, { cures, affected, commands }]) => {
     const titles = affected.length === checks.length ? [t("audit.all-checks")] : affected.map((check) => translated(check, "title"));
     const unproven = h("div", { lang: language }, titles.map((title) => h("div", {}, title)));
-    const entries = [...stepEntries(steps, message), ...commands.map((line) => [t("audit.vouch"), command(line)]), [t("audit.unproven"), unproven]];
+    const entries = [...stepEntries(cures, message), ...commands.map((line) => [t("audit.vouch"), command(line)]), [t("audit.unproven"), unproven]];
     return item("not-checked", affected.length === 1 ? affected[0].code : "", inEnglish(message), details(...entries));
   });
 }
@@ -174,7 +174,7 @@ function limitItems(checks) {
   return [...cures].map(([about, cure]) => h("li", {}, inEnglish(`${about}. `), commandView(`${cure}.`, { lang: "en" }, { about })));
 }
 
-const stepEntries = (steps, about) => steps.map((step) => [t("audit.step"), commandView(step, {}, { about })]);
+const stepEntries = (cures, about) => cures.map(({ hint, steps }) => [t("audit.step"), commandView(hint, {}, { about, steps })]);
 
 /** Show equal mounts or guests with their layers, from top to bottom. */
 function stackItem({ nodes, layers }) {
@@ -192,11 +192,11 @@ function noteItems(checks, isDetail) {
 
 const inEnglish = (message) => messageView(message, { lang: "en" });
 
-function warningDetails({ accept_command: acceptCommand, text: evidence, where, consequence, steps, accepted }) {
+function warningDetails({ accept_command: acceptCommand, text: evidence, where, consequence, cures, accepted }) {
   const facts = [[t("audit.evidence"), messageView(evidence)], [t("audit.where"), isolated(where)]];
   if (accepted) return details(...facts, [t("audit.accepted"), isolated(accepted.reason)]);
   const acceptance = acceptCommand ? [[t("audit.accept"), command(acceptCommand)]] : [];
-  return details(...facts, [t("audit.consequence"), messageView(consequence)], ...stepEntries(steps, located(where, evidence)), ...acceptance);
+  return details(...facts, [t("audit.consequence"), messageView(consequence)], ...stepEntries(cures, located(where, evidence)), ...acceptance);
 }
 
 function details(...entries) {

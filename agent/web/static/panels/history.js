@@ -105,7 +105,7 @@ class History {
   #showRejection(error) {
     if (!FILTER_ERRORS.includes(error.code)) return this.#app.showError(error);
     this.#log.linked = null;
-    messageText(this.#error, error.message, error.hint);
+    messageText(this.#error, error.message, error.hint, error.steps);
     this.#showResult({ hasFailed: true });
   }
 

@@ -9,11 +9,8 @@ import { dialog } from "../widgets/dialog.js";
 
 const PATH = "/v1/acceptances";
 
-/** Return whether the agent offers to accept the problem. It does so only for a problem that can be intended. */
-export const canAccept = ({ acceptable }) => acceptable === true;
-
-/** Ask for a reason and accept the problem. Return whether it was accepted. Throw a Problem if the agent refuses the dry run. */
-export async function acceptProblem(id) {
+/** Ask for a reason and accept the problems. Return whether they were accepted. Throw a Problem if the agent refuses the dry run. */
+export async function acceptProblems(ids) {
   const preview = h("div", { class: "accept-plan" });
   const reason = reasonInput({ required: true });
   const duration = durationSelect(PERMANENT);
@@ -24,7 +21,7 @@ export async function acceptProblem(id) {
   /** The duration is part of the plan, so the agent refuses a write whose duration has had no dry run. */
   async function loadPlan() {
     const request = (lastRequest += 1);
-    const { body } = await write("POST", PATH, { body: { ids: [id], expires_seconds: selectedSeconds(duration) }, dryRun: true });
+    const { body } = await write("POST", PATH, { body: { ids, expires_seconds: selectedSeconds(duration) }, dryRun: true });
     if (request !== lastRequest) return;
     plan = body;
     fill(preview, planView(plan));
@@ -44,7 +41,7 @@ export async function acceptProblem(id) {
     content: [h("p", {}, t("accept.what")), preview, durationField, h("label", { class: "field" }, t("accept.reason"), reason)],
     action: t("accept.do"),
     cancel: t("shell.cancel"),
-    collect: () => ({ ids: [id], reason: reason.value, expires_seconds: selectedSeconds(duration), shown: plan.shown }),
+    collect: () => ({ ids, reason: reason.value, expires_seconds: selectedSeconds(duration), shown: plan.shown }),
     confirm: (body) => sendAcceptance(PATH, body, loadPlan, t("accept.changed")),
   }));
 }

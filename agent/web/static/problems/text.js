@@ -58,8 +58,10 @@ export function durationText({ since, since_before: mayBeOlder }, now) {
 }
 
 /** Return the options of `commandText` for a problem's step: its typed steps, and the users' texts that it may repeat. */
-export function stepOptions({ message, steps, names = [], guests, storages }) {
-  return { about: message, steps, literals: [...names, ...storages, ...guests.map(({ name }) => name)] };
+export function stepOptions({ id, acceptable, message, steps = [], names = [], guests, storages }) {
+  // The next step can omit the acceptance, which the agent offers for every problem that can be intended.
+  const acceptance = { role: "accept", text: "", nodes: [], commands: [{ name: "accept", arguments: [id], placeholders: [] }] };
+  return { about: message, steps: acceptable ? [...steps, acceptance] : steps, literals: [...names, ...storages, ...guests.map(({ name }) => name)] };
 }
 
 /** Show a result of `describeProblem`. */

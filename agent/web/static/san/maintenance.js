@@ -13,6 +13,17 @@ const PATH = "/v1/san/maintenance";
 
 export const endMaintenance = (part) => write("PUT", PATH, { body: { part: part.id, on: false } });
 
+/** Ask for confirmation and end the maintenance of the part with this name or ID. Return whether the user confirmed. */
+export async function confirmEnd(part) {
+  return Boolean(await dialog({
+    title: t("san.maintenance.end-title", { part }),
+    content: h("p", {}, t("san.maintenance.end-what")),
+    action: t("san.maintenance.end"),
+    cancel: t("shell.cancel"),
+    confirm: () => endMaintenance({ id: part }),
+  }));
+}
+
 /**
  * Ask for the reason and the duration, and start the maintenance. Return whether it was started.
  *

@@ -64,6 +64,9 @@ export default {
   "accept.reason": "Why is this intended?",
   "accept.changed": "The effect has changed. Review the updated list above, then confirm.",
   "accept.done": "The problem was accepted.",
+  "step.revert": "Revert {edit} …",
+  "step.rescan": "Scan on {nodes} …",
+  "step.end-maintenance": "End the maintenance of {part} …",
 
   // -- verdict
   "verdict.label.healthy": "Healthy",
@@ -365,6 +368,8 @@ export default {
   "san.dead-luns": "{luns}: no path. The ports work for other LUNs.",
   "san.maintenance.start": "Start maintenance …",
   "san.maintenance.end": "End maintenance",
+  "san.maintenance.end-title": "End the maintenance of {part}?",
+  "san.maintenance.end-what": "Continue only if the work on this part is finished. Its problems then raise alerts again.",
   "san.maintenance.title": "Start maintenance: {part}",
   "san.maintenance.what": "Problems that only this part explains raise no alerts. A LUN without any path always does. Pathmesh takes no path down.",
   "san.maintenance.anyway": "Start the maintenance anyway",

@@ -35,10 +35,11 @@ export async function startTask({ path, preview = null, onRefused = () => {}, ..
   return id;
 }
 
-/** Ask which of the cluster's nodes to scan, and start the scan. Return the ID of the task, or null. */
-export function rescanDialog(app) {
+/** Ask which nodes to scan, with all or the `preselected` ones checked, and start the scan. Return the ID of the task, or null. */
+export function rescanDialog(app, preselected) {
   const members = (app.nodes.value?.nodes ?? []).filter(({ state }) => state !== "left" && state !== "retired");
-  const boxes = members.map(({ node }) => node).sort(compare).map((node) => checkbox(node, { value: node, checked: true }));
+  const names = members.map(({ node }) => node).sort(compare);
+  const boxes = names.map((node) => checkbox(node, { value: node, checked: preselected?.includes(node) ?? true }));
   const chosen = () => boxes.filter(({ input }) => input.checked).map(({ input }) => input.value);
   const reason = reasonField();
   return startTask({
@@ -56,10 +57,10 @@ export function rescanDialog(app) {
 }
 
 /** Show the plan for growing a LUN, and start the task. Return its ID, or null. */
-export function resizeDialog({ id, name }) {
+export function resizeDialog({ id, name }, { withVolume = false } = {}) {
   const path = "/v1/tasks/resize";
   const preview = new PlanPreview(path);
-  const pvresize = checkbox(t("tasks.resize.pvresize"));
+  const pvresize = checkbox(t("tasks.resize.pvresize"), { checked: withVolume });
   const reason = reasonField();
   const request = () => ({ lun: id, pvresize: pvresize.input.checked });
   const loadPlan = () => preview.load(request());

@@ -63,7 +63,8 @@ export class TaskEntry {
     this.cancel.hidden = !isCancellable(task) || !taskAccess(this.#app).allows(task.operation);
     messageText(this.message, task.message);
     // The hint for found LUNs names a command, which the link below them replaces.
-    commandText(this.hint, task.hint && !(task.state === "done" && task.luns.length) ? t("multipath.hint", { hint: task.hint }) : "", { about: task.message });
+    const hasHint = task.hint && !(task.state === "done" && task.luns.length);
+    commandText(this.hint, hasHint ? t("multipath.hint", { hint: task.hint }) : "", { about: task.message, steps: task.steps });
     syncChildren(this.nodes, task.nodes, ({ node }) => node, createNode, paintNode);
     this.found.update(task);
   }
@@ -87,7 +88,7 @@ function paintNode(element, progress) {
   const fingerprint = JSON.stringify(progress);
   if (details.dataset.fingerprint === fingerprint) return;
   details.dataset.fingerprint = fingerprint;
-  const { reachable, ignored, step, message, hint, notes, commands, size_bytes: bytes } = progress;
+  const { node, reachable, ignored, step, message, hint, steps, notes, commands, size_bytes: bytes } = progress;
   const remarks = [
     !reachable && progress.state !== "unknown" && t("tasks.node.unreachable"),
     ignored && progress.state !== "done" && t("tasks.node.ignored"),
@@ -95,7 +96,7 @@ function paintNode(element, progress) {
   ].filter(Boolean);
   fill(details,
     (message || step) ? h("p", { lang: "en" }, messageView(message || step)) : null,
-    hint ? h("p", {}, commandView(t("multipath.hint", { hint }), {}, { about: message })) : null,
+    hint ? h("p", {}, commandView(t("multipath.hint", { hint }), {}, { about: message, steps, node })) : null,
     remarks.length > 0 && h("p", { class: "muted" }, remarks.join(" · ")),
     textList(notes),
     commands.length > 0 && commandsView(commands));

@@ -23,17 +23,21 @@ export class PlanPreview {
   #path;
   #onSettled;
   #latest = 0;
+  #body = null;
 
   /** `onSettled(plan, problem)` is called when a dry run starts (with two nulls) and when it ends. */
   constructor(path, onSettled = () => {}) {
     this.#path = path;
     this.#onSettled = onSettled;
     this.element = h("div", { class: "task-plan", tabindex: 0, role: "group", "aria-label": t("tasks.plan"), "aria-live": "polite" });
+    // The step of a refusal may have removed its cause.
+    this.element.addEventListener("pathmesh:step-closed", () => this.load(this.#body));
   }
 
   /** Request the plan for a request body. The response to an earlier body is ignored. */
   async load(body) {
     const number = ++this.#latest;
+    this.#body = body;
     this.#show(null, null, h("p", { class: "muted" }, t("tasks.plan.loading")));
     try {
       const { plan } = (await write("POST", this.#path, { body, dryRun: true, waitsMs: INSPECTION_MS })).body;
@@ -71,6 +75,6 @@ function refusalView(problem) {
 }
 
 function problemList(state, problems) {
-  return h("ul", { class: "problems" }, problems.map(({ message, hint }) => h("li", { "data-state": state }, stateIcon(state),
-    h("div", { lang: "en" }, messageView(message), hint ? commandView(hint, { class: "problem-hint" }, { about: message }) : null))));
+  return h("ul", { class: "problems" }, problems.map(({ message, hint, steps }) => h("li", { "data-state": state }, stateIcon(state),
+    h("div", { lang: "en" }, messageView(message), hint ? commandView(hint, { class: "problem-hint" }, { about: message, steps }) : null))));
 }

@@ -149,7 +149,7 @@ export class TrialCard {
         if (recovery.recovered) return;
       }
     } catch (error) {
-      messageText(status, t("trial.recovery", { why: error.message }), error.hint);
+      messageText(status, t("trial.recovery", { why: error.message }), error.hint, error.steps);
     }
   }
 

@@ -7,6 +7,8 @@
 // - A step, or a fixed text of Pathmesh, has commands: use `commandView()` or `commandText()`. Pass the step's message as `about`.
 //   The agent replaces the backticks of a user's text that only the step contains (`in_sentence` in store/shell.py).
 // - A user's text on its own has no markup: use `isolated()` or `text()`.
+//
+// Pass the typed `steps` with every hint of a response. Those that the page can carry out get a button (see steps/operations.js).
 
 import { attr, fill, h, uniqueId } from "../dom.js";
 import { t } from "../strings.js";
@@ -26,6 +28,12 @@ const SPANS = /(?<!\w)(?:'[^']*'|"[^"]*")(?!\w)|(?<![^\s(])`([^` ][^`]*)(?<![ (]
 
 const shownByElement = new WeakMap();
 const knownLiterals = new Set();
+let stepButtons = () => null;
+
+/** Set the function that renders the buttons of typed steps. The shell provides it, because their dialogs use this module. */
+export function setStepButtons(render) {
+  stepButtons = render;
+}
 
 const isDemo = () => document.documentElement.hasAttribute("data-demo");
 
@@ -66,14 +74,15 @@ function replaceSpans(words, literals, render) {
 
 const messageChildren = (message) => replaceSpans(message, [], (quoted) => (SETTING.test(quoted) ? quotedView(quoted) : null));
 
-function stepChildren(words, { about, steps = [], literals = [], copy = true }) {
-  return replaceSpans(words, literals, (quoted, after) => {
+function stepChildren(hint, { about, steps = [], literals = [], copy = true, node }) {
+  const words = replaceSpans(hint, literals, (quoted, after) => {
     if (SETTING.test(quoted)) return quotedView(quoted);
     if (about?.includes(`\`${quoted}\``)) return null;
     const step = steps.find(({ text }) => text.includes(`\`${quoted}\``));
-    const line = pastable(quoted, namedDemoNode(after) ?? step?.nodes[0]);
+    const line = pastable(quoted, namedDemoNode(after) ?? step?.nodes[0] ?? node);
     return copy && step?.role !== "quoted" && COMMAND.test(quoted) ? command(line) : quotedView(line);
   });
+  return [...words, copy && hint !== "" && stepButtons(steps)];
 }
 
 /** Return the text with the backticks of the literals replaced by spaces, so that all positions stay the same. */
@@ -98,9 +107,9 @@ function show(element, content) {
   paint(element);
 }
 
-/** Show a message in `element`, followed by its step if `hint` is given. The message keeps its backticks, except around a setting. */
-export function messageText(element, message, hint) {
-  show(element, { message: message ?? "", step: hint ?? "", options: { about: message } });
+/** Show a message in `element`, followed by any `hint` with its typed `steps`. The message keeps its backticks, except around a setting. */
+export function messageText(element, message, hint, steps) {
+  show(element, { message: message ?? "", step: hint ?? "", options: { about: message, steps } });
 }
 
 /**
@@ -109,15 +118,16 @@ export function messageText(element, message, hint) {
  * A step can repeat a name. A part therefore stays text if it is also in the message `about`, in one of the `literals`, or in quotation
  * marks. Pass `copy: false` inside a link, a button or a summary, which must not contain a button. Pass the typed `steps` if the response
  * has them: they give each command its node, and a step with the role `quoted` has no button, because any of its commands may lose data.
+ * Pass `node` if the step is shown under the name of the node that gives it.
  */
 export function commandText(element, step, options = {}) {
   show(element, { message: "", step: step ?? "", options });
 }
 
 /** Create a `<bdi>` that shows a message, as `messageText` does. */
-export function messageView(message, attributes = {}, hint = "") {
+export function messageView(message, attributes = {}, hint = "", steps = []) {
   const element = h("bdi", attributes);
-  messageText(element, message, hint);
+  messageText(element, message, hint, steps);
   return element;
 }
 

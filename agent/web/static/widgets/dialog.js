@@ -89,7 +89,7 @@ export function dialog({ title, content, action, cancel, collect = () => true, c
       } catch (problem) {
         setBusy(false);
         submitButton.focus();
-        messageText(error, problem.message, problem.hint);
+        messageText(error, problem.message, problem.hint, problem.steps);
         error.hidden = false;
       }
     });

@@ -59,8 +59,8 @@ export class TextEditor {
     this.#syncScroll();
   }
 
-  #item({ severity, message, unlocated_message: unlocated, hint, line, column }) {
-    const description = [h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `), messageView(unlocated ?? message), hint ? commandView(hint, { class: "hint" }, { about: message }) : null];
+  #item({ severity, message, unlocated_message: unlocated, hint, steps, line, column }) {
+    const description = [h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `), messageView(unlocated ?? message), hint ? commandView(hint, { class: "hint" }, { about: message, steps }) : null];
     const lineButton = line ? button(t("configuration.line", { line }), () => this.goTo(line, column), { class: "small quiet" }) : null;
     return h("li", { class: "finding", "data-severity": severity }, lineButton, h("span", {}, description));
   }

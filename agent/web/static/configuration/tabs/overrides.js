@@ -80,7 +80,7 @@ export class OverridesTab {
   /** Handle the agent's refusal to validate this text. Findings for an earlier text no longer apply. */
   #onCheckRejected(error) {
     this.showProblems([]);
-    messageText(this.state, error.message, error.hint);
+    messageText(this.state, error.message, error.hint, error.steps);
     this.#onChange();
   }
 

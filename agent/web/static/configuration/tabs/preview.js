@@ -52,9 +52,9 @@ function nodeFilesView(diff, brief) {
 }
 
 /** Render the reason for a rejected dry run. If it lists problems, its own message and hint are those of the first one. */
-function rejectionView({ message, hint, problems }) {
+function rejectionView({ message, hint, steps, problems }) {
   if (problems.length > 0) return [findingsView(problems)];
-  return [h("p", { class: "fault" }, messageView(message)), hint ? h("p", {}, commandView(hint, {}, { about: message })) : null];
+  return [h("p", { class: "fault" }, messageView(message)), hint ? h("p", {}, commandView(hint, {}, { about: message, steps })) : null];
 }
 
 function effectView({ preview }, brief) {
@@ -115,7 +115,7 @@ export class PreviewTab {
 
   #hostView({ diff, skipped, allow_list: list, maps, refused }) {
     const name = (wwid) => h("code", {}, wwid);
-    const problemText = ({ message, hint }) => messageView(message, {}, hint);
+    const problemText = ({ message, hint, steps }) => messageView(message, {}, hint, steps);
     const parts = [
       findingsView(refused.map((error) => ({ ...error, severity: "error" }))),
       findingsView(skipped),

@@ -236,7 +236,7 @@ class StorageCard {
     const reasons = nodes.flatMap(([node, { state, reasons: codes, sessions }]) => [
       ...(codes.length ? [{ severity: "warning", message: `${node}: ${stateLabel(state)}: ${codes.map(codeText).join("; ")}` }] : []),
       ...(sessions?.missing.length ? [{ severity: "warning", message: `${node}: ${t(isNvme ? "configuration.controllers-missing" : "configuration.portals-missing", { portals: sessions.missing.join(", ") })}` }] : []),
-      ...(sessions?.errors ?? []).map(({ message, hint }) => ({ severity: "warning", message: `${node}: ${message}`, hint })),
+      ...(sessions?.errors ?? []).map((error) => ({ ...error, severity: "warning", message: `${node}: ${error.message}`, node })),
     ]);
     paintFindings(this.reasons, reasons);
     const facts = nodes.flatMap(([node, { vg, sessions }]) => [vg && [node, this.#volumeGroupText(vg)], sessions && [node, isNvme ? this.#controllersText(sessions) : t("configuration.sessions", sessions)]]).filter(Boolean);

@@ -1,0 +1,141 @@
+// The table of the commands that the page can carry out, and the rules that decide whether a typed step offers one.
+//
+// A row has these members:
+//
+// - `options`: the options that the dialog can represent, each `FLAG` or `VALUES`. With any other option, the command has no button.
+// - `fits(words, options)`: whether the dialog can represent these positional arguments.
+// - `label(words, options)`: the text of the button.
+// - `open(app, words, options)`: shows the dialog, filled in. It never writes before the user has confirmed.
+// - `nests`: whether the dialog can open on top of another one, because it stays on the panel.
+//
+// An option that overrides a refusal or loses data has no place here. The user must choose it in the dialog.
+
+import { get, segment } from "../api.js";
+import { t } from "../strings.js";
+
+const FLAG = "flag";
+const VALUES = "values";
+/** The other roles are for steps that may lose data, or that are the way by hand. An unknown role may be either. */
+const OFFERING_ROLES = new Set(["first", "guess", "details", "accept"]);
+/** Every dialog asks for the reason itself. */
+const OPEN_REASON = "TEXT";
+
+const isOne = (words) => words.length === 1;
+const showTask = (app, task) => task !== null && app.go("tasks", { task });
+
+/** Return the ID and the name of a LUN, which a command gives by either. */
+async function lunOf(word) {
+  const { wwid, namespace, alias } = await get(`/v1/luns/${segment(word)}`);
+  const id = namespace ?? wwid; // the `wwid` of an NVMe namespace's response is the NQN of its subsystem
+  return { id, name: alias || id };
+}
+
+export const OPERATIONS = {
+  accept: {
+    options: { "--reason": VALUES },
+    fits: (ids, { "--reason": reasons = [] }) => ids.length > 0 && reasons.every((reason) => reason === OPEN_REASON),
+    label: () => t("accept.open"),
+    async open(app, ids) {
+      const { acceptProblems } = await import("../problems/accept.js");
+      if (await acceptProblems(ids)) app.notice(t("accept.done"));
+    },
+  },
+  "config revert": {
+    options: {},
+    fits: isOne,
+    label: ([edit]) => t("step.revert", { edit }),
+    async open(app, [edit]) {
+      const { revert } = await import("../history/revert.js");
+      const reverting = await revert(app, edit);
+      if (reverting !== null) app.go("history", { edit: reverting });
+    },
+  },
+  "lun accept": {
+    options: { "--node": VALUES },
+    fits: (words, options) => isOne(words) && "--node" in options,
+    label: (_, options) => t("multipath.accept-node", { node: options["--node"].join(", ") }),
+    async open(app, [word], options) {
+      const [{ acceptPaths }, lun] = await Promise.all([import("../multipath/accept_dialog.js"), lunOf(word)]);
+      if (await acceptPaths(lun, options["--node"])) app.notice(t("multipath.accepted", lun));
+    },
+  },
+  "lun rescan": {
+    options: { "--node": VALUES },
+    fits: (words) => words.length === 0,
+    label: (_, { "--node": nodes }) => (nodes ? t("step.rescan", { nodes: nodes.join(", ") }) : t("tasks.rescan.open")),
+    async open(app, _, options) {
+      const { rescanDialog } = await import("../tasks/dialogs.js");
+      showTask(app, await rescanDialog(app, options["--node"]));
+    },
+  },
+  "lun resize": {
+    options: { "--pvresize": FLAG },
+    fits: isOne,
+    label: () => t("tasks.resize.open"),
+    async open(app, [word], options) {
+      const [{ resizeDialog }, lun] = await Promise.all([import("../tasks/dialogs.js"), lunOf(word)]);
+      showTask(app, await resizeDialog(lun, { withVolume: "--pvresize" in options }));
+    },
+  },
+  "lun retire": {
+    options: {},
+    fits: isOne,
+    label: () => t("tasks.retire.open"),
+    async open(app, [word]) {
+      // A LUN that was retired and has returned may have no row.
+      const found = lunOf(word).catch(() => ({ id: word, name: word }));
+      const [{ retireDialog }, lun] = await Promise.all([import("../tasks/retire_dialog.js"), found]);
+      showTask(app, await retireDialog(lun));
+    },
+  },
+  "san maintenance": {
+    options: {},
+    nests: true,
+    fits: (words) => words.length === 2 && words[1] === "off",
+    label: ([part]) => t("step.end-maintenance", { part }),
+    async open(app, [part]) {
+      const { confirmEnd } = await import("../san/maintenance.js");
+      if (await confirmEnd(part)) app.notice(t("nodes.maintenance.ended", { node: part }));
+    },
+  },
+  "task cancel": {
+    options: {},
+    nests: true,
+    fits: isOne,
+    label: () => t("tasks.cancel.open"),
+    async open(_, [id]) {
+      const [{ cancelDialog }, task] = await Promise.all([import("../tasks/dialogs.js"), get(`/v1/tasks/${segment(id)}`)]);
+      await cancelDialog(task);
+    },
+  },
+};
+
+/** Return `{words, options}`, or null if there is an option that is not `known`, or one without its value. */
+function parse(commandArguments, known) {
+  const [words, options] = [[], {}];
+  const rest = [...commandArguments];
+  while (rest.length > 0) {
+    const word = rest.shift();
+    if (!word.startsWith("-")) words.push(word);
+    else if (known[word] === FLAG) options[word] = true;
+    else if (known[word] === VALUES && rest.length > 0) options[word] = [...(options[word] ?? []), rest.shift()];
+    else return null;
+  }
+  return { words, options };
+}
+
+function offerOf({ name, arguments: commandArguments, placeholders }) {
+  const operation = Object.hasOwn(OPERATIONS, name) ? OPERATIONS[name] : null;
+  const parsed = operation && parse(commandArguments, operation.options);
+  if (!parsed || !operation.fits(parsed.words, parsed.options)) return null;
+  const openReasons = parsed.options["--reason"]?.length ?? 0;
+  return placeholders.length > openReasons ? null : { name, ...parsed };
+}
+
+/** Return `{name, words, options}` for each command of the typed steps that a dialog can carry out. Equal commands count once. */
+export function offersOf(steps) {
+  const commands = steps.filter(({ role }) => OFFERING_ROLES.has(role)).flatMap((step) => step.commands);
+  const offers = commands.map(offerOf).filter(Boolean);
+  const keyOf = ({ name, words, options }) => JSON.stringify([name, words, { ...options, "--reason": undefined }]);
+  return [...new Map(offers.map((offer) => [keyOf(offer), offer])).values()];
+}
