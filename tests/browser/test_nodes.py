@@ -105,7 +105,7 @@ def test_maintenance_is_started_with_a_reason_and_an_end_time_and_can_be_ended(c
     page.keyboard.press("Space")
     dialog = page.locator("dialog")
     dialog.locator("input[name=reason]").fill("new <b>HBA</b>")
-    dialog.locator("select[name=length]").select_option("1d")
+    expect(dialog.locator("select[name=length] option:checked")).to_have_text("after 24 hours")
     accessible(page)
     dialog.get_by_role("button", name="Start").click()
     try:

@@ -8,7 +8,7 @@ from playwright.sync_api import Page, Route, expect
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import device
 from tests.browser.navigation import open_panel
-from tests.browser.problems import problem, show_problems
+from tests.browser.problems import problem, show_problems, step
 from tests.browser.responses import large_san
 
 YES = {"answer": "yes", "reasons": [], "warnings": [], "would_lose": [], "left_out": []}
@@ -94,6 +94,47 @@ def test_a_yes_is_withdrawn_on_a_change_and_a_late_yes_is_ignored(cluster: Clust
     held[0].fulfill(json=YES)
     expect(answer).to_have_attribute("data-answer", "no")
     assert "yes" not in page.evaluate("answers")
+
+
+def test_a_consent_covers_only_the_losses_that_were_shown(cluster: Cluster, visit: Any, accessible: Any) -> None:
+    whole = "pathmesh san ok-to-stop A --ignore-node n3"
+    offline = {"message": "n3 is offline", "while_waiting": "n3 is offline. Add it", "steps": [step(f"If it is off, run `{whole}`")]}
+    young = {"message": "a path is new", "while_waiting": "a path is new", "steps": [step("Run `pathmesh san ok-to-stop A --wait`")]}
+    losses = [{"lun": "36a", "name": "vm-01", "node": "n1"}]
+    check = YES | {"answer": "no", "reasons": ["Add `--wait`"], "causes": [offline, young], "would_lose": losses}
+    started = []
+
+    def maintain(route: Route) -> None:
+        body: Any = route.request.post_data_json
+        if not body.get("even_if_unsafe"):
+            return route.fulfill(status=422, json={"code": "not-ok-to-stop", "check": check})
+        if "dry_run" not in route.request.url:
+            started.append(body)
+        return route.fulfill(json={"warnings": []})
+
+    page = visit(cluster.nodes[0], allowed=("status of 422",)).page
+    page.route("**/v1/san/ok-to-stop?*", lambda route: route.fulfill(json=check))
+    page.route("**/v1/san/maintenance*", maintain)
+    open_large_san(page)
+    page.locator(".san-part[data-part='fabric:A']").click()
+    expect(page.locator(".san-answer p[lang=en]")).to_have_text([f"n3 is offline. If it is off, run {whole}", "a path is new"])
+    expect(page.locator(".san-answer .command")).to_have_text([whole])
+    page.get_by_role("button", name="Start maintenance").click()
+    dialog = page.get_by_role("dialog")
+    start, consent = dialog.get_by_role("button", name="Start", exact=True), dialog.get_by_label("Start the maintenance anyway")
+    dialog.get_by_label("Ends automatically").select_option(label="never")
+    start.click()
+    consent.check()
+    accessible(page)
+    losses.append({"lun": "36b", "name": "vm-02", "node": "n1"})
+    start.click()
+    expect(dialog).to_contain_text("vm-02")
+    expect(consent).not_to_be_checked()
+    assert started == []
+    consent.check()
+    start.click()
+    expect(dialog).to_have_count(0)
+    assert started == [{"on": True, "reason": "", "expires_seconds": None, "part": "fabric:A", "even_if_unsafe": True}]
 
 
 def test_causes_whose_ports_are_up_are_drawn_and_the_graphs_follow_the_selection(cluster: Cluster, visit: Any, accessible: Any) -> None:

@@ -7,8 +7,10 @@ import { formatTime, t } from "../strings.js";
 import { dialog } from "../widgets/dialog.js";
 
 const HOUR = 3600;
-/** The available durations, in seconds. The first is the default. */
-const DURATIONS = [["4h", 4 * HOUR], ["1h", HOUR], ["1d", 24 * HOUR], ["1w", 7 * 24 * HOUR], ["open", null]];
+/** The available durations, in seconds. */
+const DURATIONS = [["1h", HOUR], ["4h", 4 * HOUR], ["1d", 24 * HOUR], ["1w", 7 * 24 * HOUR], ["open", null]];
+/** The same as in the command line. */
+const DEFAULT_DURATION = "1d";
 
 export class MaintenanceSwitch {
   #app;
@@ -64,6 +66,7 @@ export class MaintenanceSwitch {
 export function maintenanceFields() {
   const reason = h("input", { type: "text", maxlength: 4096, name: "reason", autocomplete: "off" });
   const duration = h("select", { name: "length" }, DURATIONS.map(([name]) => h("option", { value: name }, t(`nodes.maintenance.for.${name}`))));
+  duration.value = DEFAULT_DURATION;
   return {
     elements: [h("label", { class: "field" }, t("nodes.maintenance.reason"), reason), h("label", { class: "field" }, t("nodes.maintenance.length"), duration)],
     collect: () => ({ on: true, reason: reason.value, expires_seconds: DURATIONS.find(([name]) => name === duration.value)[1] }),

@@ -11,6 +11,9 @@ import { answerView } from "./stop_answer.js";
 
 const PATH = "/v1/san/maintenance";
 
+/** Return what the admin consents to: the answer, and each LUN that a node would lose. */
+const risksOf = ({ answer, would_lose: losses }) => [answer, ...losses.map(({ node, lun }) => `${node} ${lun}`)];
+
 export const endMaintenance = (part) => write("PUT", PATH, { body: { part: part.id, on: false } });
 
 /** Ask for confirmation and end the maintenance of the part with this name or ID. Return whether the user confirmed. */
@@ -27,20 +30,20 @@ export async function confirmEnd(part) {
 /**
  * Ask for the reason and the duration, and start the maintenance. Return whether it was started.
  *
- * The admin takes the part down next, so the agent refuses unless it can stop. Each new answer must then be confirmed.
+ * The admin takes the part down next, so the agent refuses unless it can stop. A consent covers only the risks that were shown.
  */
 export async function startMaintenance(part) {
   const { body: { warnings = [] } } = await write("PUT", PATH, { body: { part: part.id, on: true, even_if_unsafe: true }, dryRun: true });
   const fields = maintenanceFields();
   const objection = h("div", { class: "san-reasons" });
   const anyway = h("input", { type: "checkbox" });
-  let shownAnswer = null;
+  let shownRisks = null;
   return Boolean(await dialog({
     title: t("san.maintenance.title", { part: partTitle(part) }),
     content: [h("p", {}, t("san.maintenance.what")), ...warnings.map((warning) => h("p", { lang: "en" }, messageView(warning))), ...fields.elements, objection],
     action: t("nodes.maintenance.begin"),
     cancel: t("shell.cancel"),
-    isReady: () => shownAnswer === null || anyway.checked,
+    isReady: () => shownRisks === null || anyway.checked,
     collect: fields.collect,
     confirm: async (body) => {
       const start = (override) => write("PUT", PATH, { body: { ...body, part: part.id, ...override }, shown: warnings });
@@ -48,8 +51,9 @@ export async function startMaintenance(part) {
         await start({});
       } catch (error) {
         if (!error.check) throw error;
-        if (error.check.answer !== shownAnswer) {
-          shownAnswer = error.check.answer;
+        const risks = risksOf(error.check);
+        if (!risks.every((risk) => shownRisks?.has(risk))) {
+          shownRisks = new Set([...(shownRisks ?? []), ...risks]);
           anyway.checked = false;
           fill(objection, answerView(error.check), h("label", { class: "choice" }, anyway, t("san.maintenance.anyway")));
           throw new Error(t("san.maintenance.not-started"));

@@ -8,8 +8,7 @@ import { attr, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader, throttle } from "../loaders.js";
 import { guestLabel } from "../multipath/guests.js";
 import { compare, t } from "../strings.js";
-import { messageView } from "../widgets/command.js";
-import { formatError } from "../widgets/notices.js";
+import { commandView, messageView } from "../widgets/command.js";
 
 const THROTTLE_MS = 300;
 /** Time alone changes the answer: a path settles, a report gets old, a maintenance period expires. */
@@ -62,7 +61,7 @@ export class StopAnswer {
       const answer = await get(`/v1/san/ok-to-stop?${new URLSearchParams({ parts: part })}`);
       if (part === this.#part && (generation === this.#generation || answer.answer !== "yes")) this.#show(answer);
     } catch (error) {
-      if (part === this.#part) this.#show({ answer: "unknown", reasons: [formatError(error)] });
+      if (part === this.#part) this.#show({ answer: "unknown", causes: [error] });
       throw error;
     } finally {
       this.#timer = setTimeout(() => this.#live.connected && !document.hidden && this.#load(), POLL_MS);
@@ -89,10 +88,10 @@ export function answerView(answer) {
   return [h("p", { class: "san-verdict", "data-state": STYLES[verdict] }, stateIcon(STYLES[verdict]), h("strong", {}, t(`san.stop.${verdict}`))), ...explain(answer)];
 }
 
-function explain({ answer, reasons = [], warnings = [], would_lose: losses = [], not_checked: omissions = [] }) {
+function explain({ answer, causes = [], warnings = [], would_lose: losses = [], not_checked: omissions = [] }) {
   const luns = [...Map.groupBy(losses, ({ lun }) => lun).values()];
   return [
-    ...reasons.map((reason) => h("p", { lang: "en" }, messageView(reason))),
+    ...causes.map(causeView),
     luns.length > 0 && h("p", {}, t("san.stop.would-lose", { n: luns.length })),
     luns.length > 0 && h("ul", {}, luns.slice(0, MAX_LOSSES_SHOWN).map(describeLoss),
       luns.length > MAX_LOSSES_SHOWN && h("li", {}, t("search.more", { n: luns.length - MAX_LOSSES_SHOWN }))),
@@ -100,6 +99,12 @@ function explain({ answer, reasons = [], warnings = [], would_lose: losses = [],
     ...(answer === "yes" ? omissions : []).map(({ message }) => h("p", { class: "muted" }, t("san.stop.not-checked"), " ", messageView(message, { lang: "en" }))),
     answer === "yes" && h("p", { class: "muted" }, t("san.stop.scope"), " ", t("san.stop.confirm")),
   ];
+}
+
+/** Render a cause or an error with its steps. The page asks again by itself, so it omits a step that only waits. */
+function causeView({ message, steps = [], while_waiting: whileWaiting }) {
+  const hint = whileWaiting === message ? "" : steps.map((step) => step.text).join(". ");
+  return h("p", { lang: "en" }, messageView(message), hint !== "" && ". ", commandView(hint, {}, { about: message, steps }));
 }
 
 /** Describe the nodes, guests and mount points that would lose one LUN. */
