@@ -60,7 +60,7 @@ class ConfigWrite:
             body["warnings"].append(self._hold_warning(result.after).problem_json())
         elif self.dry_run and self._should_try_first(result):
             message = "a path checker that the array rejects fails every path, on all nodes at once"
-            hint = "Try the change on one node first, with --canary NODE"
+            hint = "First try the change in a trial on one node"
             body["warnings"].append(finding_at("checker-changes", "", message, hint=hint, severity=Severity.INFO).problem_json())
         await add_name_warnings(self._node, result, body)
         if self.dry_run:

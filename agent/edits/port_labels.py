@@ -99,7 +99,8 @@ def _warnings(san: San, relabelled: San, ports: Collection[str]) -> Iterator[str
         if others := sorted(map(san.port_name, part.array_ports.difference(ports, before))):
             yield f"the other ports of this controller now belong to {part.title} too: {abbreviate_list(others, 4)}"
         if sum(not array.ports.isdisjoint(part.array_ports) for array in relabelled.arrays.without_controller_labels) > 1:
-            yield f"{part.title} has ports that share no LUNs. If they are on different arrays, name each array with --array"
+            step = "If they are on different arrays, name each array with `pathmesh san label PORT --array NAME`"
+            yield f"{part.title} has ports that share no LUNs. {step}"
     for array in san.arrays.all():
         if len(pieces := {relabelled.arrays.of(port) for port in array.ports}) > 1:
             names = abbreviate_list(sorted(piece.name or min(piece.ports) for piece in pieces), 4)

@@ -67,7 +67,7 @@ class NodePlanJson(TypedDict):
 
 
 class PlanJson(TypedDict):
-    """The actions that a task will perform."""
+    """The actions that a task will perform. `unknown_nodes` are those that a resize can list in `ignore_nodes`."""
 
     name: str | None
     wwid: str | None
@@ -76,6 +76,7 @@ class PlanJson(TypedDict):
     contents: dict[str, str]
     needs_override: bool
     warnings: list[str]
+    unknown_nodes: NotRequired[list[str]]
 
 
 class TaskCreationJson(RecordedJson):

@@ -11,7 +11,7 @@ TASK_CATCHING_UP = TASK_CODES.info(
 TASK_CUT_OFF = TASK_CODES.info(
     "task-cut-off",
     "the node removes nothing while it is cut off, because the retirement may have been cancelled",
-    "Restore the connection. If the other nodes are down, cancel the task and repeat the command with --ignore-node for each of them",
+    "Restore the connection. If the other nodes are down, cancel the task, and retire the LUN again with those nodes ignored",
 )
 TASK_AGE_UNKNOWN = TASK_CODES.info(
     "task-age-unknown",

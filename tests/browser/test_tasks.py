@@ -88,6 +88,24 @@ def test_a_rescan_leads_to_adding_the_lun(nodes: list[Node], visit: Any, axe: An
     expect(page.locator(".seen tbody tr")).to_have_count(0)
 
 
+def test_pvresize_ignores_a_node_only_after_consent(nodes: list[Node], visit: Any, axe: Any) -> None:
+    sent = []
+
+    def with_unknown_node(route: Route) -> None:
+        body: Any = route.request.post_data_json
+        sent.append(body["ignore_nodes"])
+        route.fulfill(json={"plan": {"nodes": [], "warnings": [], "unknown_nodes": ["n2"] if body["pvresize"] else []}})
+
+    page = visit(nodes[0]).page
+    page.route("**/v1/tasks/resize?*", with_unknown_node)
+    dialog = open_dialog(page, GROWING, "Resize")
+    for control, is_checked in (("pvresize", True), ("Ignore n2", True), ("pvresize", False)):
+        with page.expect_response("**/v1/tasks/resize?*"):
+            dialog.get_by_role("checkbox", name=control).set_checked(is_checked)
+    assert sent == [[], [], ["n2"], []]
+    axe(page, "resize dialog")
+
+
 def test_a_resize_waits_for_a_path_and_can_be_cancelled_and_repeated(nodes: list[Node], visit: Any) -> None:
     for node in nodes:
         write_luns(node, {GROWING: f"array_size_bytes = {2**31}"})

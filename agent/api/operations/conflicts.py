@@ -103,7 +103,7 @@ async def _merged_value(node: Node, key: str, dots: list[str]) -> Options | None
         name = _alias(node, key) or key
         hint = f"Keep one version with `{shell_command('pathmesh', 'resolve', name, '--take', 'N')}`"
         if in_document(key):
-            hint += ", or write a new one with --value"
+            hint += f", or write a new one with `{shell_command('pathmesh', 'resolve', name, '--value', 'FILE')}`"
         raise UsageError(f"cannot merge the versions of {name}, because {merge.refusal}", code="not-mergeable", hint=hint)
     return merge.value
 

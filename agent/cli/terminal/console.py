@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
     from agent.base.settings.schema import Settings
 
+_OPTIONS_OF_STEPS = {"checker-changes": "--canary NODE"}
+"""The option that carries out the step of a warning, by its code. The agent names none, because the web page has its own control."""
 DEFAULT_CONFIG = "/etc/pathmesh/pathmesh.toml"
 DEFAULT_SOCKET = "/run/pathmesh/pathmesh.sock"
 """These two repeat defaults from the settings, so that a node without a settings file does not have to import that module."""
@@ -266,7 +268,8 @@ class Console:
     def print_warnings(self, problems: Iterable[Mapping[str, object]]) -> None:
         """Print the problems of an accepted write: warnings before notes, and one line per kind."""
         for problem in group_problems(({"severity": "warning", **warning} for warning in problems), verbose=self.verbose):
-            self.problem(problem)
+            option = _OPTIONS_OF_STEPS.get(str(problem.get("code")))
+            self.problem({**problem, "hint": f"{problem['hint']}, with {option}"} if option else problem)
 
     def error(self, error: PathmeshError) -> None:
         """Print the error that ends the command: a summary line, a hint, and any individual problems."""

@@ -177,7 +177,8 @@ class EditHistory:
             values = self._values_before(replica, signed, past)
             if trial is None and tokens_in(signed.edit.changes.get(TRIAL_KEY), ABORTED):
                 message = f"change {short_edit_id(signed.dot)} has aborted a trial, so its revert would apply the tried change on all nodes"
-                raise UsageError(message, code="not-revertible", hint="Add --canary to try the change again")
+                command = shell_command("pathmesh", "config", "revert", short_edit_id(signed.dot), "--canary", "NODE")
+                raise UsageError(message, code="not-revertible", hint=f"To try the change again, revert it in a trial: `{command}`")
             edit, clock = signed.edit, dict(replica.registers.clock)
             writers = await self._writers(replica, {later.dot for key in values if (later := past.newest_unseen(edit, key))})
 

@@ -89,7 +89,7 @@ def _change(view: ClusterView, evidence: Evidence, node: str, name: str, paths: 
     if detail.acked is not None and detail.acked.expires and not expires:
         command = shell_command("pathmesh", "lun", "accept", evidence.aliases.get(name, name), "--node", node)
         message = f"a temporary acceptance is in effect for {place}, and it would become permanent"
-        raise refusal(message, f"Add --expires. To accept all current paths permanently, run `{command}`")
+        raise refusal(message, f"Choose when the new acceptance expires. To accept all current paths permanently, run `{command}`")
     codes = {code for code in (*cell.reasons, *detail.flags, *wanted.codes) if code in ENDED_BY_ACCEPTING}
     codes |= wanted.codes & (LOSS_CODES | PATH_COUNT_CODES)
     if NO_OPTIMIZED not in wanted.codes or still_lost or paths.failing:  # the optimized paths may be those of another problem

@@ -67,7 +67,8 @@ async def accept(
     from that of the dry run that returned `shown`.
     """
     if not dry_run and not reason.strip():
-        raise UsageError("a reason is required to accept a problem", code="malformed", hint="Add --reason TEXT")
+        command = shell_command("pathmesh", "accept", *ids, "--reason", "TEXT")
+        raise UsageError("a reason is required to accept a problem", code="malformed", hint=f"Give one, as in `{command}`")
     view, evidence, expires = problems.view, await problems.copy(), expires_seconds is not None
     targets = await find_targets(view, evidence, dict.fromkeys(ids))
     in_effect = accepted_in_effect(view)
@@ -77,7 +78,7 @@ async def accept(
     permanent = list(_silenced_warnings(view, evidence, targets))
     if expires and permanent:
         message = f"this acceptance cannot expire, so nothing was accepted: {permanent[0]['message']}"
-        raise refusal(message, "Accept it without --expires, and end it later with `pathmesh accept --revoke`")
+        raise refusal(message, "Accept it without an expiry, and end it later with `pathmesh accept --revoke ID`")
     silenced = [*_silenced_paths(evidence, paths, namespaces, expires=expires), *permanent]
     digest = hashlib.sha256(msgspec.json.encode([silenced, [sorted(change.paths.kept) for change in paths]])).hexdigest()
     if shown not in (None, digest):

@@ -15,7 +15,7 @@ from store.codes.finding import Finding, Subject, finding
 from store.codes.table import lookup_condition
 from store.shell import shell_command
 
-_BEING_RETIRED = "The LUN is being retired with `--dead`. Stop its users, and do not add its paths to the map"
+_BEING_RETIRED = "The LUN is being retired as dead. Stop its users, and do not add its paths to the map"
 _ROLES = {False: Role.FIRST, True: Role.LOSES_DATA, UNSET: Role.QUOTED}
 """The role of a node's commands, by whether they lose data."""
 

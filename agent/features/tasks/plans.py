@@ -54,6 +54,8 @@ class Plan:
     needs_override: bool = False
     """Whether queueing can be ended only with `lose_queued_writes`."""
     warnings: Sequence[str] = ()
+    unknown_nodes: Sequence[str] = ()
+    """The nodes whose users of the LUN are unknown, and which a resize with `pvresize` can therefore ignore."""
 
     def json(self) -> PlanJson:
         """Return the plan as the API shows it."""
@@ -67,6 +69,7 @@ class Plan:
             "contents": dict(self.contents),
             "needs_override": self.needs_override,
             "warnings": list(self.warnings),
+            "unknown_nodes": list(self.unknown_nodes),
         }
 
 
@@ -120,9 +123,8 @@ def plan_resize(
     wwid, answers = resizable_wwid(view, lun), answers or {}
     check_node_names(ignore_nodes, view.node_names())
     if pvresize:
-        refuse_if_too_old(
-            view, view.config.members, "take part in pvresize", "Upgrade Pathmesh there. To grow only the maps, omit --pvresize"
-        )
+        step = f"Upgrade Pathmesh there. To grow only the maps, run `{shell_command('pathmesh', 'lun', 'resize', wwid)}`"
+        refuse_if_too_old(view, view.config.members, "take part in pvresize", step)
     inspections = {name: answer for name, answer in answers.items() if isinstance(answer, LunInspection)}
     is_namespace = bool(native_namespace(view, wwid))
     has_device = has_namespace if is_namespace else has_map
@@ -160,7 +162,8 @@ def plan_resize(
         expected = view.config.expected[wwid].nodes if wwid in view.config.expected else ()
         with_paths = (name for name, inspection in inspections.items() if inspection.devices)
         warnings += [refusal] if refusal else pvresize_warnings(with_map, runner, shared=len({*with_map, *with_paths, *expected}) > 1)
-    return Plan(task=task, actions=actions, warnings=warnings)
+    unknown = [name for name in sorted(users) if name != runner and not users[name].known] if runner else []
+    return Plan(task=task, actions=actions, warnings=warnings, unknown_nodes=unknown)
 
 
 def _no_map_error(view: ClusterView, wwid: str, nodes: Sequence[str]) -> UsageError:

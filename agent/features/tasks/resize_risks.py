@@ -14,7 +14,7 @@ from apply.cells.storage_lock import StorageLock
 from apply.cells.tasks import Answers, DiskUsers, LunInspection, StepState
 from apply.config.message_aliases import findings_with_aliases
 from apply.tasks.task import Task
-from apply.tasks.writes.users import GUEST_DISK_HINT, LunInUse, check_users
+from apply.tasks.writes.users import GUEST_DISK_HINT, LunInUse, check_users, pvresize_command
 from apply.volumes.activation.guard import activation_in
 from apply.volumes.vg_commands import autoactivation_advice
 from store.codes.entry import Severity
@@ -64,8 +64,9 @@ def check_no_other_pvresize(view: ClusterView, runner: str, group: str) -> None:
 def pvresize_refusal(task: Task, users: Mapping[str, DiskUsers], awaited: Collection[str]) -> str:
     """Return the warning that the check before `pvresize` would refuse it now, or "". The `awaited` nodes must return before that check."""
     noun = "devices" if task.namespaces else "maps"
+    name, command = task.name or task.wwid, pvresize_command(task.wwid)
     try:
-        check_users(users, lun=task.name or task.wwid, writer=task.pvresize_node, ignored=task.ignored_nodes, awaited=awaited)
+        check_users(users, lun=name, writer=task.pvresize_node, ignored=task.ignored_nodes, awaited=awaited, command=command)
     except LunInUse as error:
         return f"only the {noun} will grow, because {error.message}" + (f". {GUEST_DISK_HINT}" if error.by_guest else "")
     except UnavailableError as error:

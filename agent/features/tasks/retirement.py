@@ -19,6 +19,7 @@ from apply.cells.tasks import Answers, LunInspection
 from apply.options.wwid_notations import resembles_wwid
 from apply.tasks.retire.refusals import may_be_dead, refusals, rescan_advice, with_dead_hint
 from apply.tasks.task import Operation, Task
+from store.codes.advice import Advice, Role, Step
 from store.codes.finding import Finding, finding_at
 from store.codes.retire import RETIRE_HAS_VOLUMES, RETIRE_MAP_RESTORED, RETIRE_MAYBE_OUTAGE, RETIRE_UNKNOWN
 from store.errors import UsageError, abbreviate_list, amount, list_nodes, quote_for_message
@@ -45,10 +46,12 @@ def draft_retirement(view: ClusterView, task_id: str, lun: str, *, dead: bool, i
         check_may_retire(view)
     check_node_names(ignore_nodes, nodes)
     running = [name for name, state in view.freshness_by_node().items() if state in (Freshness.FRESH, Freshness.STALE)]
-    refuse_if_too_old(view, running, "retire a LUN", "Upgrade Pathmesh there, or stop that agent and add `--ignore-node NODE`")
-    check_no_active_task(view, wwid, dead=dead)
     operation, ignored = Operation.RETIRE_DEAD if dead else Operation.RETIRE, tuple(sorted(set(ignore_nodes)))
-    return Task(id=task_id, operation=operation, nodes=nodes, wwid=wwid, name=lun_name(view, wwid), ignored_nodes=ignored)
+    task = Task(id=task_id, operation=operation, nodes=nodes, wwid=wwid, name=lun_name(view, wwid), ignored_nodes=ignored)
+    step = _retry_step("Upgrade Pathmesh there, or stop that agent and run", task, {*ignored, "NODE"})
+    refuse_if_too_old(view, running, "retire a LUN", step)
+    check_no_active_task(view, wwid, dead=dead)
+    return task
 
 
 def _resolve(view: ClusterView, text: str) -> str:
@@ -94,7 +97,7 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
     for title, removal in () if dead else needed_by:
         problems.append(finding_at("storage-depends", "", f"{title} depends on {task.name or task.wwid}", hint=f"First {removal}"))
     if len(task.ignored_nodes) == len(task.nodes):
-        hint = "Repeat the command without --ignore-node to see why"
+        hint = _retry_step("To see why, run", task, ())
         problems.append(finding_at(RETIRE_UNKNOWN, "", "all nodes are ignored, so nothing is known about the LUN", hint=hint))
     if not dead and any(map(may_be_dead, inspections.values())) and not any(item.usable_paths for item in inspections.values()):
         problems = [with_dead_hint(task, item) if item.code in (RETIRE_UNKNOWN, "storage-depends") else item for item in problems]
@@ -171,14 +174,24 @@ def _node_problems(task: Task, found: Mapping[str, Sequence[Finding]], excused: 
     for problem, names in nodes_by_problem.items():
         hint = problem.advice
         if problem.code == RETIRE_UNKNOWN:
-            options = [word for name in names for word in ("--ignore-node", name)]
-            hint = f"Fix the cause and try again. If you are sure that the LUN is not used there, add `{shell_command(*options)}`"
+            ignoring = _retry_step("If you are sure that the LUN is not used there, run", task, {*task.ignored_nodes, *names})
+            hint = Advice.of("Fix the cause and try again", ignoring)
         yield finding_at(
             problem.code,
             "",
             f"on {list_nodes(names, len(task.nodes), MAX_NAMED)}: {problem.message[: limit('task_report_chars')]}",
             hint=hint,
         )
+
+
+def _retry_step(words: str, task: Task, ignored: Collection[str]) -> Advice:
+    """Return the step that requests the retirement again, with these nodes ignored. `words` precede its command."""
+    is_dead = task.operation is Operation.RETIRE_DEAD
+    options = ["--dead"] if is_dead else []
+    for name in sorted(ignored):
+        options += ["--ignore-node", name]
+    command = shell_command("pathmesh", "lun", "retire", task.wwid, *options)
+    return Advice.of(Step(f"{words} `{command}`", Role.LOSES_DATA if is_dead else Role.FIRST))
 
 
 def _actions(task: Task, node: str, inspection: LunInspection) -> list[str]:

@@ -55,13 +55,15 @@ class Coverage:
             if reason := unsuitable_reason(self._view, name):
                 raise _unsuitable(f"{quote_for_message(name)} cannot be a canary, because it {reason}")
         if self._view.config.members <= set(self.canaries):
-            raise _unsuitable("all nodes are canaries, so no node would be held", "Name fewer nodes, or omit --canary")
+            raise _unsuitable("all nodes are canaries, so no node would be held", "Name fewer nodes, or make the change without a trial")
         for name in self.canaries:
             if self._ignored.is_whole_change and self._has_only_iscsi([name], self._luns_of(name) or self._view.maps(name).cells):
                 message = f"{self._iscsi_note()}, so a trial on {quote_for_message(name)} would show nothing"
-                raise _unsuitable(message, "Choose a node with Fibre Channel or SAS paths to the affected LUNs, or omit --canary")
+                raise _unsuitable(
+                    message, "Choose a node with Fibre Channel or SAS paths to the affected LUNs, or make the change without a trial"
+                )
         if not self.luns and not self._storages:
-            raise _unsuitable("the change affects no LUN, so a trial would show nothing", "Check the change, or omit --canary")
+            raise _unsuitable("the change affects no LUN, so a trial would show nothing", "Check the change, or make it without a trial")
         for name in self.canaries:
             if not self._luns_of(name) and not any(is_enabled_on(storage, name) for storage in self._storages):
                 missing = f"LUNs ({self._names(self.luns)})" if self.luns else "storages"

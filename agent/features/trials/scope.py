@@ -36,7 +36,7 @@ def check_triable(before: Document, after: Document) -> None:
     if unequal := unequal_option(before, after):
         key, option, reason = unequal
         message = f"a change of {option} in {key} cannot be tried on some nodes first: {reason}"
-        raise UsageError(message, code="not-triable", hint=f"Change {option} separately, without --canary")
+        raise UsageError(message, code="not-triable", hint=f"Change {option} separately, without a trial")
 
 
 def unequal_option(before: Document, after: Document) -> tuple[str, str, str] | None:

@@ -86,7 +86,8 @@ class GuestReport:
         matches = [guest for guest in matches if str(guest.guest.id) == text] or matches  # a name may be a number too
         if len(matches) > 1:
             names = abbreviate_list([f"{guest.label} on {guest.node}" for guest in matches], 8)
-            raise UsageError(f"{quote_for_message(text)} matches {names}", code="malformed", hint="Specify the ID, or add `--node NODE`")
+            hint = f"Specify the ID, or the node as in `{shell_command('pathmesh', 'guest', 'show', text, '--node', 'NODE')}`"
+            raise UsageError(f"{quote_for_message(text)} matches {names}", code="malformed", hint=hint)
         if not matches:
             message = f"no running guest {quote_for_message(text)} was found on a LUN" + (
                 f" of node {quote_for_message(node)}" if node else ""

@@ -168,10 +168,8 @@ def _shadowed_problem(name: str, value: str, shadowing: Mapping[str, str], hint:
 def _workaround_hint(keyword: str, value: str, *, detected: bool) -> str:
     """Return a hint on how to make the value take effect anyway."""
     if precedence_of(keyword) is not Precedence.ARRAYS:
-        return (
-            f"To apply the value to all LUNs, run `pathmesh cluster level --raise "
-            f"{DEFAULTS_PER_LUN_LEVEL}`. Add --dry-run to preview the changes"
-        )
+        command = f"pathmesh cluster level --raise {DEFAULTS_PER_LUN_LEVEL}"
+        return f"To apply the value to all LUNs, run `{command}`. `{command} --dry-run` previews the changes"
     if keyword in _PER_LUN and not detected:
         command = shell_command("pathmesh", "lun", "set", "LUN", keyword.replace("_", "-") + f"={value}")
         return f"To override the array's value, run `{command}`"

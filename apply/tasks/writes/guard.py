@@ -25,7 +25,7 @@ from apply.tasks.inspection.controllers import live_paths, path_verdict, reporte
 from apply.tasks.inspection.paths import ANSWERING, NON_SCSI_PREFIXES, PathVerdict, map_uuid, verdict_before_change
 from apply.tasks.lun_sizes import device_list, read_map
 from apply.tasks.writes.new_group import check_blank, check_new_group
-from apply.tasks.writes.users import all_users, check_users, disk_users, unchecked_users
+from apply.tasks.writes.users import all_users, check_users, disk_users, pvresize_command, unchecked_users
 from apply.volumes.lvm import Lvm
 from apply.volumes.lvm_errors import LvmLocked
 from apply.volumes.vg_report import LvmDevice, LvmReport
@@ -99,7 +99,7 @@ class WriteGuard:
 
     async def check_host_may_resize(self) -> list[str]:
         """Check that the LUN's contents are the hosts' own, and return the warnings. Advice on growing them needs this check too."""
-        return [*self._check_users(await self.inspect_everywhere(), disk_users), *await self._check_paths()]
+        return [*self._check_users(await self.inspect_everywhere(), disk_users, pvresize_command(self.wwid)), *await self._check_paths()]
 
     async def as_map(self, report: LvmReport) -> LvmReport:
         """Return the report with this LUN's namespace as a `map`, and its partitions as such, so that the rules for maps apply."""
@@ -130,10 +130,12 @@ class WriteGuard:
             else:
                 return
 
-    def _check_users(self, answers: Answers, users_in: Callable[[LunInspection | str], DiskUsers]) -> list[str]:
+    def _check_users(
+        self, answers: Answers, users_in: Callable[[LunInspection | str], DiskUsers], command: Sequence[str] = ()
+    ) -> list[str]:
         answers = {self.host.node: "it is not a member of the cluster", **answers}
         users = {node: users_in(answer) for node, answer in answers.items()}
-        check_users(users, lun=self.name, writer=self.host.node, ignored=self.ignored)
+        check_users(users, lun=self.name, writer=self.host.node, ignored=self.ignored, command=command)
         return unchecked_users(users)
 
     async def _check_paths(self) -> list[str]:

@@ -44,11 +44,24 @@ def is_guest_disk(users: Collection[DiskUsers]) -> bool | None:
     return False if users and all(item.known for item in users) else None
 
 
-def check_users(users: Mapping[str, DiskUsers], *, lun: str, writer: str, ignored: Collection[str], awaited: Collection[str] = ()) -> None:
+def pvresize_command(wwid: str) -> tuple[str, ...]:
+    """Return the command that grows a LUN and its physical volume."""
+    return ("pathmesh", "lun", "resize", wwid, "--pvresize")
+
+
+def check_users(
+    users: Mapping[str, DiskUsers],
+    *,
+    lun: str,
+    writer: str,
+    ignored: Collection[str],
+    awaited: Collection[str] = (),
+    command: Sequence[str] = (),
+) -> None:
     """Raise LunInUse or UnavailableError unless no node has a user. `lun` is the LUN's name for people.
 
     An `ignored` node is excused only from an unknown answer. The `writer` is never excused. For a preview, `awaited` lists the
-    unreachable nodes that will be asked when they return.
+    unreachable nodes that will be asked when they return. `command` is the request, if a step can repeat it in full.
     """
     nodes = sorted(users, key=lambda node: (node != writer, node))
     for by_guest in (True, False):
@@ -67,7 +80,8 @@ def check_users(users: Mapping[str, DiskUsers], *, lun: str, writer: str, ignore
     if missing := [node for node in unknown if node not in ignored]:
         reasons = abbreviate_list([f"{node}: {unknown[node]}" for node in missing], _MAX_NAMED)
         options = " ".join(shell_command("--ignore-node", node) for node in sorted({*missing, *ignored}))
-        hint = f"Fix the cause on these nodes. Alternatively, verify that they do not use the LUN, and repeat the command with `{options}`"
+        retry = f"run `{shell_command(*command)} {options}`" if command else f"repeat the command with `{options}`"
+        hint = f"Fix the cause on these nodes. Alternatively, verify that they do not use the LUN, and {retry}"
         raise UnavailableError(f"cannot verify that no other node uses LUN {lun}: {reasons}", code=USERS_UNKNOWN, hint=hint)
 
 

@@ -117,7 +117,7 @@ def _propose(arrays: Arrays, known: Mapping[str, Controller]) -> tuple[Proposal,
     taken = {controller.name for controller in known.values()}
     for ports in sorted(sorted(array) for array in arrays.possibly_same()):
         is_split = len({arrays.of(port) for port in ports}) > 1
-        advice = ". If they are on different arrays, first name these with --array" if is_split else ""
+        advice = ". If they are on different arrays, first name each with `pathmesh san label PORT --array NAME`" if is_split else ""
         for (name, basis), members in _guess_controllers(ports, arrays).items():
             if not (unknown := tuple(port for port in members if port not in known)):
                 continue

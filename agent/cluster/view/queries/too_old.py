@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.audit.autostart_guests import AutostartFacts
 from apply.cells.node_facts import NodeFacts
+from store.codes.advice import Hint
 from store.codes.cluster import NODE_TOO_OLD
 from store.codes.table import hint_for
 from store.errors import UsageError, abbreviate_list
@@ -31,7 +32,7 @@ def is_too_old(cells: ReportedCells, node: str) -> bool:
     return facts.version != "0.1.1+source" or cells.cell(node, AUDIT_FACTS, AutostartFacts.SUBJECT) is None
 
 
-def refuse_if_too_old(cells: ReportedCells, nodes: Iterable[str], action: str, hint: str = "") -> None:
+def refuse_if_too_old(cells: ReportedCells, nodes: Iterable[str], action: str, hint: Hint = "") -> None:
     """Raise `UsageError` if one of the nodes is too old. `action` completes "too old to"."""
     if too_old := [node for node in sorted(nodes) if is_too_old(cells, node)]:
         message = f"the version of Pathmesh on {abbreviate_list(too_old, _MAX_NAMED)} is too old to {action} safely"

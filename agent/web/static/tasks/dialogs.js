@@ -5,6 +5,7 @@ import { h } from "../dom.js";
 import { compare, t } from "../strings.js";
 import { dialog } from "../widgets/dialog.js";
 import { retires } from "./access.js";
+import { IgnoredNodes } from "./ignored_nodes.js";
 import { taskTitle } from "./labels.js";
 import { checkbox, INSPECTION_MS, PlanPreview } from "./plan.js";
 
@@ -59,18 +60,19 @@ export function rescanDialog(app, preselected) {
 /** Show the plan for growing a LUN, and start the task. Return its ID, or null. */
 export function resizeDialog({ id, name }, { withVolume = false } = {}) {
   const path = "/v1/tasks/resize";
-  const preview = new PlanPreview(path);
+  const ignored = new IgnoredNodes(t("tasks.resize.unknown-what"), (node) => t("tasks.resize.ignore", { node }));
+  const preview = new PlanPreview(path, (plan) => ignored.offer(plan?.unknown_nodes ?? []));
   const pvresize = checkbox(t("tasks.resize.pvresize"), { checked: withVolume });
   const reason = reasonField();
-  const request = () => ({ lun: id, pvresize: pvresize.input.checked });
+  const request = () => ({ lun: id, pvresize: pvresize.input.checked, ignore_nodes: pvresize.input.checked ? ignored.chosen : [] });
   const loadPlan = () => preview.load(request());
-  pvresize.input.addEventListener("change", loadPlan);
+  for (const control of [pvresize.input, ignored.element]) control.addEventListener("change", loadPlan);
   loadPlan();
   return startTask({
     path,
     preview,
     title: t("tasks.resize.title", { name }),
-    content: [h("p", {}, t("tasks.resize.what")), pvresize.element, preview.element, reason.element],
+    content: [h("p", {}, t("tasks.resize.what")), pvresize.element, preview.element, ignored.element, reason.element],
     action: t("tasks.resize.do"),
     isReady: () => preview.plan !== null,
     collect: () => ({ ...request(), reason: reason.input.value }),

@@ -5,6 +5,7 @@
 import { button, fill, h } from "../dom.js";
 import { t } from "../strings.js";
 import { reasonField, startTask } from "./dialogs.js";
+import { IgnoredNodes } from "./ignored_nodes.js";
 import { checkbox, PlanPreview, textList } from "./plan.js";
 
 const PATH = "/v1/tasks/retire";
@@ -18,9 +19,7 @@ class RetireDialog {
   #lun;
   #preview = new PlanPreview(PATH, (plan, problem) => this.#onSettled(plan, problem));
   #dead = checkbox(t("tasks.retire.dead"), { name: "dead" });
-  /** The checkbox for each node whose answer was unknown in any dry run. */
-  #ignored = new Map();
-  #ignoredList = h("fieldset", { class: "task-choices", hidden: true }, h("legend", {}, t("tasks.retire.unknown")), h("p", { class: "muted" }, t("tasks.retire.unknown-what")));
+  #ignored = new IgnoredNodes(t("tasks.retire.unknown-what"), (node) => t("tasks.retire.ignore", { node }));
   /** The checkboxes that the current plan requires, by name. */
   #confirmations = new Map();
   #confirmationList = h("div", { class: "task-confirmations", hidden: true });
@@ -28,7 +27,7 @@ class RetireDialog {
 
   constructor(lun) {
     this.#lun = lun;
-    for (const control of [this.#dead.input, this.#ignoredList]) control.addEventListener("change", () => this.#loadPlan());
+    for (const control of [this.#dead.input, this.#ignored.element]) control.addEventListener("change", () => this.#loadPlan());
   }
 
   show() {
@@ -40,7 +39,7 @@ class RetireDialog {
       content: [
         h("p", {}, t("tasks.retire.what")), this.#preview.element,
         h("p", {}, button(t("tasks.retire.again"), () => this.#loadPlan(), { class: "small" })),
-        this.#dead.element, this.#ignoredList, this.#confirmationList, this.#reason.element,
+        this.#dead.element, this.#ignored.element, this.#confirmationList, this.#reason.element,
       ],
       action: t("tasks.retire.do"),
       danger: true,
@@ -56,8 +55,7 @@ class RetireDialog {
   }
 
   #request() {
-    const ignored = [...this.#ignored].filter(([, input]) => input.checked).map(([node]) => node);
-    return { lun: this.#lun.id, dead: this.#dead.input.checked, ignore_nodes: ignored };
+    return { lun: this.#lun.id, dead: this.#dead.input.checked, ignore_nodes: this.#ignored.chosen };
   }
 
   #loadPlan() {
@@ -65,7 +63,7 @@ class RetireDialog {
   }
 
   #onSettled(plan, problem) {
-    for (const node of problem?.unknownNodes ?? []) this.#offerToIgnore(node);
+    this.#ignored.offer(problem?.unknownNodes ?? []);
     this.#confirmations.clear();
     fill(this.#confirmationList, plan && [
       plan.inactive_volumes.length > 0 && this.#confirmContents(plan),
@@ -78,14 +76,6 @@ class RetireDialog {
   #confirmContents({ inactive_volumes: names, contents = {} }) {
     const risk = t(Object.keys(contents).length > 0 ? "shared.not-blank" : "shared.inactive-volumes");
     return this.#confirmation("volumes", risk, textList(names.map((name) => contents[name] ?? name)));
-  }
-
-  #offerToIgnore(node) {
-    if (this.#ignored.has(node)) return;
-    const { input, element } = checkbox(t("tasks.retire.ignore", { node }));
-    this.#ignored.set(node, input);
-    this.#ignoredList.append(element);
-    this.#ignoredList.hidden = false;
   }
 
   #confirmation(name, risk, details = null) {

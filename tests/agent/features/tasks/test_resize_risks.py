@@ -45,7 +45,9 @@ async def test_the_plan_for_a_guests_disk_advises_no_write(site):
 async def test_only_a_node_whose_users_are_unknown_is_ignored(site):
     await site.report("n1", map_of(A))
     await site.report("n2", map_of(B))
-    assert "`--ignore-node n2`" in plan(site, "it did not answer").warnings[-1]
+    silent = plan(site, "it did not answer")
+    assert f"`pathmesh lun resize {A} --pvresize --ignore-node n2`" in silent.warnings[-1] and silent.json()["unknown_nodes"] == ["n2"]
+    assert plan(site).unknown_nodes == plan(site, "it did not answer", pvresize=False).unknown_nodes == []
     excused = plan(site, "it did not answer", ignore_nodes=["n1", "n2"])
     assert excused.task.ignored_nodes == ("n2",) and "pvresize" in excused.actions["n1"][-1]
     assert plan(site, ignore_nodes=["n2"]).task.ignored_nodes == ()

@@ -37,7 +37,7 @@ def test_a_new_problem_of_the_canary_reverts_the_change(site):
     assert site.files("n1") == site.files("n2") == before
     end, start = (edit["edit"] for edit in site.get("/v1/history")["edits"][:2])
     assert "has aborted it" in site.run(f"config rollout {start} --wait", 1)
-    assert "Add --canary" in site.run(f"config revert {end}", 1)
+    assert "--canary NODE`" in site.run(f"config revert {end}", 1)
     assert SchemaCheck().response("GET", "/v1/trials/{edit}/recovery", site.get(f"/v1/trials/{start}/recovery")) == []
 
 

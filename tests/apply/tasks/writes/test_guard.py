@@ -69,7 +69,7 @@ async def test_a_guests_disk_gets_larger_maps_and_no_command(host, prepare, node
 async def test_ignoring_a_node_excuses_its_answer_but_not_its_map(host):
     host.answers["n2"] = "it is unreachable"
     state, progress = await resize(host, "n1")
-    assert (state, host.lvm.resized) == (StepState.FAILED, []) and "`--ignore-node n2`" in progress.hint
+    assert (state, host.lvm.resized) == (StepState.FAILED, []) and " --pvresize --ignore-node n2`" in progress.hint
     request = {"wwid": WWID, "pvresize_node": "n1", "ignored_nodes": ("n2",)}
     host.peer_sizes = {"n2": OLD}
     assert ((await host.run(Operation.RESIZE, **request)).state, host.lvm.resized) == (StepState.WAITING, [])
