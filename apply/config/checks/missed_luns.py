@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from apply.options.posix_regex import try_compile_regex
 from apply.syntax.reader import Statement
+from store.shell import in_sentence
 
 _MIN_SIMILARITY = 0.6
 _MIN_WWID_DIGITS = 16
@@ -44,7 +45,7 @@ def missed_models(devices: Iterable[Statement], all_devices: Sequence[Statement]
                 reported = f'vendor "{vendor}" and product "{product}"'
                 written = f'vendor "{values["vendor"]}" and product "{values["product"]}"'
                 message = f"the device section for {written} matches no LUN, but a visible LUN reports {reported}"
-                yield Miss(device, message, f"If its settings are right for this array, change the section to {reported}")
+                yield Miss(device, message, f"If its settings are right for this array, change the section to {in_sentence(reported)}")
                 break
 
 

@@ -28,6 +28,7 @@ from apply.syntax.storage_cfg import PROXMOX_TYPES as PROXMOX_TYPES
 from store.errors import UsageError, quote_for_message
 from store.limits import limit
 from store.replica.feature_level import MAX_LEVEL
+from store.shell import in_sentence
 from store.text_decoding import BadLine, InvalidText, check_controls
 
 _BLOCK = re.compile(r"^(?:[ \t]*multipath(?=[ \t{\r]|$)|wwid:)", re.MULTILINE)
@@ -191,5 +192,6 @@ def check_sections(text: str) -> None:
     if chains:
         # A valid file has two levels, so the section on the second level is the first that should have been closed.
         unclosed, too_deep = chains[0][1], chains[0][-1]
-        hint = f"Check whether the section {quote_for_message(unclosed.keyword)} in line {unclosed.line} is missing its closing brace"
+        section = in_sentence(quote_for_message(unclosed.keyword))
+        hint = f"Check whether the section {section} in line {unclosed.line} is missing its closing brace"
         raise InvalidText([BadLine(too_deep.line, f"sections are nested too deeply (more than {max_depth} levels)")], hint=hint)

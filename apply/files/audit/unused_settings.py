@@ -8,6 +8,7 @@ from apply.multipathd.topology import DaemonSnapshot
 from apply.syntax.effective_value import DeviceKey, array_settings, device_entries, device_key, same_value
 from apply.syntax.keywords import FILE_GRAMMAR, SYNONYMS, ValueEffect
 from apply.syntax.reader import Statement
+from store.shell import in_sentence
 
 _TIMEOUTS = ("no_path_retry", "fast_io_fail_tmo", "dev_loss_tmo")
 """The defaults that are reported if a built-in entry hides them. For grouping and priorities, that entry is usually the better one."""
@@ -104,4 +105,4 @@ def hidden_defaults(files: Statement, daemon: DaemonSnapshot) -> Iterator[Miss]:
         if not any(same_value(keyword, value, actual) for actual in in_effect):
             reported = f'vendor "{models[0][0]}" and product "{models[0][1]}"'
             message = f"{keyword} {value} in defaults reaches no LUN, because the built-in entry for {reported} sets {in_effect[0]}"
-            yield Miss(statement, message, f"Remove the line, or move it to a device section with {reported}")
+            yield Miss(statement, message, f"Remove the line, or move it to a device section with {in_sentence(reported)}")

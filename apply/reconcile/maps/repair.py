@@ -38,7 +38,7 @@ from store.codes.maps import MAP_DIFFERS
 from store.document import changed_keys
 from store.errors import PathmeshError
 from store.kv import Records
-from store.shell import shell_command
+from store.shell import in_sentence, shell_command
 from store.threads import run_in_thread
 
 REPAIRS_KIND = "apply.maps"
@@ -251,7 +251,7 @@ def _drift_note(wwid: str, name: str, differences: Mapping[str, str], risk: Bloc
     if "path_grouping_policy" in differences:
         hint += ". If the groups stay, multipathd has detected ALUA and ignores the policy, so unset that option"
     if risk is not None:
-        hint = f"After a reload, {risk.reason}, so prevent that first. {risk.step}. {hint}"
+        hint = f"After a reload, {in_sentence(risk.reason)}, so prevent that first. {risk.step}. {hint}"
     if differences.keys() == {"queue_mode"}:
         hint = "A reload does not change that. The map gets the new mode when the node next boots. To keep the old one, unset the feature"
     return finding(MAP_DIFFERS, "map {map}: {differences}", hint, ids=(wwid,), map=name, differences="; ".join(differences.values()))

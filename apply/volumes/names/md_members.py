@@ -12,6 +12,7 @@ from apply.volumes.names.filters import next_device_name, uuid_link
 from apply.volumes.names.mdadm_conf import ConfLine, listed_devices, matching_pattern, scanned_patterns
 from apply.volumes.names.model import Blocker, Rename
 from apply.volumes.names.users import STABLE_LINK, NameUsers
+from store.shell import in_sentence
 
 _APPLY = "If the initramfs has a copy of the file, update it. Then run `pathmesh apply --now` <place:on that node>"
 
@@ -27,7 +28,7 @@ def md_obstacle(rename: Rename, listings: Iterable[MdListing]) -> Blocker | None
             before = matching_pattern(listing.patterns, paths)
             after = matching_pattern(listing.patterns, _named_paths(next_device_name(rename, listing.name, listing.partition)))
         if before and not after:
-            step = f"Add {uuid_link(rename.wwid, listing.partition)} to the devices in that line of {listing.file}. {_APPLY}"
+            step = f"Add {uuid_link(rename.wwid, listing.partition)} to the devices in that line of {in_sentence(listing.file)}. {_APPLY}"
             return Blocker(f"the md array finds its member {listing.name} only as {before} in {listing.file}", step)
         if after and not before:
             step = f"Narrow that pattern. If this host is meant to assemble the array, add {uuid_link(rename.wwid, listing.partition)}"

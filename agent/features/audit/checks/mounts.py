@@ -38,6 +38,7 @@ from store.codes.entry import Effect
 from store.codes.table import STOPS_IO
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_MAP
+from store.shell import in_sentence
 
 _SWAP_CONSEQUENCE = "The boot waits 90 seconds for the device before it starts the network, and other network mounts can time out"
 _CHOOSE_COPY = (
@@ -175,7 +176,8 @@ def _may_be_on_copy(evidence: AuditEvidence, node: str, entry: MountEntry) -> bo
 
 def _source_cure(entry: MountEntry) -> str:
     if entry.stable_source:
-        return _edit(f"To keep the device that is mounted now, replace the source with {entry.stable_source}", use_stable_source(entry))
+        source = in_sentence(entry.stable_source)
+        return _edit(f"To keep the device that is mounted now, replace the source with {source}", use_stable_source(entry))
     if entry.source_fault == OTHER_TYPE:
         return _edit("Replace the entry's type with the one that `lsblk --fs` shows")
     if entry.source_fault == NOT_OPENED:

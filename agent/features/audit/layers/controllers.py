@@ -66,7 +66,7 @@ from apply.volumes.boot.session_stacks import NamedDevices, is_mounted_by_host
 from apply.volumes.boot.tools import host_path
 from store.codes.audit.boot import SERVICE_NOT_ENABLED
 from store.errors import abbreviate_list
-from store.shell import shell_command
+from store.shell import in_sentence, shell_command
 
 _NETWORK_ONLINE = "network-online.target"
 _FC_UNITS = ("nvmefc-boot-connections.service", "nvmf-connect@.service")
@@ -375,7 +375,7 @@ def _discovery_cure(controller: FabricController, cli: NvmeCli) -> str:
     step = f"Add these options as a line to {DISCOVERY_CONF}"
     if cli.is_version_3:
         line = ";".join(option.removeprefix("--") for option in options)
-        step = f"Add a section [Discovery Controller] with the line 'controller = {line}' to {cli.config}"
+        step = f"Add a section [Discovery Controller] with the line 'controller = {in_sentence(line)}' to {cli.config}"
     cure = (
         f"Check that `{shell_command('nvme', 'discover', *options)}` lists the subsystem. Many arrays need the port {DISCOVERY_PORT} "
         f"for that. {step}. The boot then connects every subsystem in that list"

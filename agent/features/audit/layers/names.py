@@ -24,7 +24,7 @@ from apply.volumes.boot.entries import device_path, is_unstable_name, stable_nam
 from apply.volumes.boot.signatures import Signature, is_from_signature
 from apply.volumes.inventory.model import BlockDevice, vg_in_dm_name
 from store.codes.precautions import RELEASE
-from store.shell import shell_command
+from store.shell import in_sentence, shell_command
 
 _STANDARD_LINK = re.compile(r"/dev/disk/by-(?:id|uuid|label|partuuid|partlabel|path)/")
 _BY_ORDER = re.compile(r"/dev/(?:disk/by-diskseq|block)/")
@@ -66,7 +66,7 @@ class Names:
 
     def _of_device(self, path: str, device: BlockDevice) -> Verdict:
         if device.wwid and device.partition and path.endswith(device.name) and (name := self._maps.name_at_boot(device)) != device.name:
-            cure = f"Use {stable_name(device)} instead. For a mount, then run `systemctl daemon-reload`"
+            cure = f"Use {in_sentence(stable_name(device))} instead. For a mount, then run `systemctl daemon-reload`"
             return fails("renamed", f"at boot, udev calls this partition {sanitize(name)}", cure)
         if path.startswith("/dev/md"):
             whole = self._inventory.device(whole_disk(device.kernel))

@@ -2,9 +2,12 @@
 
 import pytest
 
+from apply.cells.map_names import MdListing
 from apply.volumes.names.guests import GuestDisk, GuestDisks
+from apply.volumes.names.md_members import md_obstacle
 from apply.volumes.names.model import Rename, RenameVerdict
 from apply.volumes.names.obstacles import HostRenameCheck
+from store.codes.advice import Step
 from tests.apply.volumes.names.rename_host import WWID, Host
 
 pytestmark = pytest.mark.anyio
@@ -128,3 +131,9 @@ async def test_unknown_guests_keep_the_name_unless_the_boot_waits_for_the_new_on
     assert "no pmxcfs" in found.obstacle and not found.may_stop_user
     host.write("etc/fstab", "/dev/mapper/books /srv ext4")
     assert not (await verdict(host, RENAME, unknown="no pmxcfs")).obstacle
+
+
+def test_the_name_of_a_file_of_mdadm_cannot_become_a_command():
+    listing = MdListing("old", file="/etc/mdadm.conf.d/`pathmesh leave`.conf", patterns=["/dev/mapper/old"])
+    obstacle = md_obstacle(Rename(WWID, "old", "new"), [listing])
+    assert [command.name for command in Step(obstacle.step).commands] == ["apply"]
