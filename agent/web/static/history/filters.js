@@ -55,13 +55,13 @@ export class HistoryFilters {
     return Boolean(this.#key || this.searchText);
   }
 
-  /** Take the filters from the URL. A field in which the user is typing keeps its text. */
+  /** Take the filters from the URL. */
   show(key, q) {
     this.#key = key;
     this.searchText = q.trim().toLowerCase();
-    if (document.activeElement !== this.#keyField) this.#keyField.value = key;
+    this.#keyField.value = key;
     this.#lunSearch.follow();
-    if (document.activeElement !== this.#textField) this.#textField.value = q;
+    this.#textField.value = q;
     this.#reset.hidden = !key && !q;
   }
 
@@ -82,7 +82,13 @@ export class HistoryFilters {
     syncChildren(this.#suggestions, keys, (key) => key, create, update);
   }
 
+  /** Whether the user has left the panel. Its fields still report a change then, which must not alter the next panel's address. */
+  get #isHidden() {
+    return !this.#keyField.checkVisibility();
+  }
+
   #applyKey() {
+    if (this.#isHidden) return;
     const key = this.#keyField.value.trim();
     if (key !== this.#key) this.#app.go("history", { ...this.parameters, key });
   }
@@ -90,7 +96,7 @@ export class HistoryFilters {
   #applySearch() {
     clearTimeout(this.#debounceTimer);
     const searchText = this.#textField.value.trim().toLowerCase();
-    if (searchText === this.searchText) return;
+    if (searchText === this.searchText || this.#isHidden) return;
     this.searchText = searchText;
     this.#reset.hidden = !this.isActive;
     this.#app.setParameters(this.parameters);

@@ -53,6 +53,8 @@ class Events {
   show(parameters) {
     this.#visible = true;
     this.#query = parseQuery(parameters);
+    this.object.value = this.#query.object;
+    this.text.value = this.#query.text;
     this.#limit = PAGE_SIZE;
     this.#syncControls();
     this.#paint();
@@ -61,6 +63,7 @@ class Events {
 
   hide() {
     this.#visible = false;
+    clearTimeout(this.#debounceTimer);
   }
 
   // -- layout ----------------------------------------------------------------------------------------------------------

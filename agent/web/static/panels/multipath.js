@@ -71,6 +71,7 @@ class Multipath {
     this.#visible = true;
     this.#app.setLinkParameters("multipath", {});
     this.#query = parseQuery(parameters);
+    this.search.value = this.#query.text;
     this.#syncControls();
     this.#arrange({ resort: true });
     this.#paintHead();
@@ -78,6 +79,7 @@ class Multipath {
 
   hide() {
     this.#visible = false;
+    clearTimeout(this.#debounceTimer);
     this.#san.setNeeded(this, false);
   }
 
