@@ -13,7 +13,7 @@ _VOLATILE = [
     (re.compile(r"\b[0-9a-f]{8}:\d+\b"), "<change>"),
     (re.compile(r"\b(task( show| cancel)?) [0-9a-f]{8}\b"), r"\1 <task>"),
     (re.compile(r"\b([0-9a-f]{12}|[0-9a-f]{64})\b"), "<hash>"),
-    (re.compile(r"\b\d+(\.\d+)? (ms|s)\b"), "<duration>"),
+    (re.compile(r"\b(\d+ min( \d+ s)?|\d+(\.\d+)? m?s)\b"), "<duration>"),
     (re.compile(r"(?<=\.) \((at least )?<duration>\)$"), ""),  # the age of a problem, which is not always shown
     (re.compile(r"[\w.-]+(?=@(n\d|…))"), "<user>"),
     (re.compile(r"\b[\d,]+ bytes\b"), "<size>"),

@@ -88,7 +88,7 @@ def test_ages_are_requested_again(cluster: Any, visit: Any, alter_paths: Any) ->
     page, ages = visit(cluster.nodes[0]).page, iter(range(10, 10_000, 10))
     alter_paths(page, LUN_A, lambda nodes: nodes["n2"].update(age_seconds=float(next(ages))))
     found = card(opened(page, LUN_A), "n2").locator(".counts").element_handle()
-    page.wait_for_function("(counts) => /as of [3-9]0 sec/.test(counts.innerText)", arg=found, timeout=patient(15_000))
+    page.wait_for_function("(counts) => /as of [3-9]0 s/.test(counts.innerText)", arg=found, timeout=patient(15_000))
 
 
 def test_ages_keep_increasing_while_the_agent_does_not_answer(cluster: Any, visit: Any) -> None:
@@ -103,7 +103,7 @@ def test_ages_keep_increasing_while_the_agent_does_not_answer(cluster: Any, visi
 
     page.route(f"**/v1/luns/{LUN_A}/paths", once)
     found = card(opened(page, LUN_A), "n2").locator(".counts").element_handle()
-    age = "Number(/as of (\\d+) sec/.exec(counts.innerText)?.[1] ?? 0)"
+    age = "Number(/as of (\\d+) s/.exec(counts.innerText)?.[1] ?? 0)"
     first = page.wait_for_function(f"(counts) => {age}", arg=found).json_value()
     assert 20 <= first < 30
     page.wait_for_function(f"([counts, first]) => {age} >= first + 4", arg=[found, first], timeout=patient(12_000))

@@ -30,7 +30,7 @@ def from_the_guest_to_the_cause(page: Page, accessible: Any) -> None:
     expect(entry.locator(".duration")).to_contain_text("about 3 min")
     expect(entry.locator("[data-step=began]")).to_contain_text("All paths to controller CT0 are down")
     expect(entry.locator("[data-step=began]")).to_be_in_viewport()
-    expect(entry).to_contain_text("queued for 40 sec")
+    expect(entry).to_contain_text("queued for 40 s")
     accessible(page)
     entry.get_by_role("link", name="controller CT0").click()
     expect(page.locator(".san-selection h2")).to_have_text("Controller CT0")
@@ -77,7 +77,7 @@ def test_from_a_guest_to_the_incident_of_last_night(
         expect(entries).to_have_count(count)
     entries.last.get_by_role("button").press("Enter")
     expect(entries.last.locator(".opened")).to_contain_text("VM 250 (old)")
-    expect(entries.last.locator(".duration")).to_have_text("24 secs")
+    expect(entries.last.locator(".duration")).to_have_text("24 s")
 
     # A part, and a guest that no longer runs.
     open_panel(page, "multipath")
@@ -86,7 +86,7 @@ def test_from_a_guest_to_the_incident_of_last_night(
     page.locator(".multipath .search").fill("250")
     page.get_by_role("link", name="Search past incidents").click()
     expect(page.locator(".timeline-label")).to_have_text(["array port CT1.FC1 2 times"])
-    expect(entries.last.locator(".duration")).to_have_text("at least 24 secs")
+    expect(entries.last.locator(".duration")).to_have_text("at least 24 s")
     entries.last.get_by_role("button").press("Enter")
     expect(entries.last.locator(".facts > div", has_text="Fewest paths left").locator("dd")).to_have_text("3")
     page.get_by_role("searchbox").fill("bd1")

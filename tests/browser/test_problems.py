@@ -22,7 +22,7 @@ def test_a_problem_has_the_words_of_the_status_as_text(cluster: Cluster, visit: 
     expect(first.get_by_role("heading")).to_have_text(MARKUP)
     expect(first.locator(".problem-step bdi")).to_have_text(f"{MARKUP} Check `rm all` with pathmesh status")
     expect(first.locator(".command code")).to_have_text(["pathmesh status"])
-    expect(first.locator(".problem-meta")).to_have_text(re.compile(r"Error Since .* \(4 mins?\) 00000001 Show the paths"))
+    expect(first.locator(".problem-meta")).to_have_text(re.compile(r"Error Since .* \(4 min( \d+ s)?\) 00000001 Show the paths"))
     expect(first.locator(".problem-guests dd > *")).to_have_text([f"VM 104 ({MARKUP}) on n2", "and 2 more", "others may be affected on n3"])
     expect(first.locator(".problem-storages dd")).to_have_text("vmdata, `rm all`")
     expect(second.locator(".problem-meta")).to_contain_text(re.compile(r"Warning Since .* \(at least 4 min"))

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
-from agent.cli.terminal.output import format_age, printable, printable_line
+from agent.cli.terminal.output import printable, printable_line
 from agent.cluster.diagnosis.grouped.text import impact_lines
+from store.durations import format_duration
 from store.errors import amount
 from store.wording import with_full_stop
 
@@ -111,7 +112,7 @@ def _duration(problem: "ClusterProblemJson", now: float) -> str:
     seconds = max(0, round(now - _seconds(problem["since"])))
     if problem["since_before"] and seconds < 10:
         return ""
-    return f" ({'at least ' if problem['since_before'] else ''}{format_age(seconds) if seconds >= 10 else f'{seconds} s'})"
+    return f" ({'at least ' if problem['since_before'] else ''}{format_duration(seconds)})"
 
 
 def _seconds(timestamp: str) -> float:

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from store.durations import format_duration
 from store.errors import amount, format_author, redact_tokens
 from store.text_decoding import escape_undecoded_bytes, is_visible_char
 
@@ -171,10 +172,7 @@ def format_age(seconds: float | None) -> str:
         return MISSING
     if seconds < 10:
         return FormattedValue(f"{seconds:.1f} s", seconds)
-    for size, unit in ((86400, "d"), (3600, "h"), (60, "min")):
-        if seconds >= 2 * size:
-            return FormattedValue(f"{int(seconds // size)} {unit}", seconds)
-    return FormattedValue(f"{int(seconds)} s", seconds)
+    return FormattedValue(format_duration(seconds), seconds)
 
 
 def severity_rank(state: str, order: Sequence[str]) -> int:

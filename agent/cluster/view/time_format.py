@@ -1,4 +1,4 @@
-"""Formatting of timestamps and durations for JSON responses and messages."""
+"""Formatting of timestamps for JSON responses and messages."""
 
 from datetime import UTC, datetime
 from functools import lru_cache
@@ -13,11 +13,3 @@ def format_timestamp(seconds: float) -> str:
     """Format a Unix time as RFC 3339 in UTC, to the second. Out-of-range values from a peer's clock are clamped."""
     clamped = min(max(seconds, 0), _LAST_SECOND) if isfinite(seconds) else 0
     return datetime.fromtimestamp(clamped, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-
-
-def approximate_duration(seconds: float) -> str:
-    """Format a duration in the largest unit that gives a value of at least two."""
-    for size, unit in ((86400, "days"), (3600, "hours"), (60, "minutes")):
-        if seconds >= 2 * size:
-            return f"{seconds // size:.0f} {unit}"
-    return f"{seconds:.0f} s"

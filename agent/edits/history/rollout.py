@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.trials import trials_json
-from agent.cluster.view.time_format import approximate_duration, format_timestamp
+from agent.cluster.view.time_format import format_timestamp
 from agent.edits.history.discarded import LostSection
 from agent.edits.history.effects import EditEffects
 from agent.edits.history.log import EditHistory
@@ -15,6 +15,7 @@ from store.codes.advice import steps_json
 from store.codes.cluster import CONFLICTS
 from store.codes.host import MONITOR_MODE, PRUNE_DEFERRED
 from store.document import TRIAL_KEY, in_document
+from store.durations import format_duration
 from store.errors import UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_APPLY
 from store.health.matrix import Freshness
@@ -176,7 +177,7 @@ def _unknown_reason(freshness: Freshness | None, age: float | None) -> str:
     """Explain why a member's rollout state is unknown."""
     if freshness is Freshness.FRESH:
         return "reachable, but has not yet reported which changes it has"
-    return "no contact since this agent's start" if age is None else f"no contact for {approximate_duration(age)}"
+    return "no contact since this agent's start" if age is None else f"no contact for {format_duration(age)}"
 
 
 def _committed_status(apply: ApplyDetail | None, dot: Dot, digest: str, *, reachable: bool, is_held: bool) -> tuple[str, str, str]:

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from agent.cluster.diagnosis.impact.text import describe_impact
-from agent.cluster.view.time_format import approximate_duration
+from store.durations import format_duration
 
 
 def remarks(message: Mapping[str, Any], max_luns: int) -> Iterator[str]:
@@ -20,4 +20,4 @@ def remarks(message: Mapping[str, Any], max_luns: int) -> Iterator[str]:
     yield from (f"{step}." for step in message["follow_up"])
     if duration := message["duration"]:
         subject = "The problems that have ended" if message["findings"] else "The problems"
-        yield f"{subject} lasted {'' if duration['exact'] else 'at least '}{approximate_duration(duration['seconds'])}."
+        yield f"{subject} lasted {'' if duration['exact'] else 'at least '}{format_duration(duration['seconds'])}."

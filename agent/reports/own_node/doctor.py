@@ -10,7 +10,6 @@ from agent.cluster.diagnosis.outages import cause_finding
 from agent.cluster.problems.documents import listed_problem_json, problems_including
 from agent.cluster.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
 from agent.cluster.view.connectivity import describe_broken_links, read_connectivity
-from agent.cluster.view.time_format import approximate_duration
 from agent.node import Node
 from agent.reports.own_node.address_checks import check_address, join_listener_advice
 from agent.reports.own_node.node_findings import list_names
@@ -32,6 +31,7 @@ from store.codes.retire import RETIRED_PATHS_BACK
 from store.codes.storages import APPROVAL_NOT_STORED
 from store.codes.table import RISKS_DATA
 from store.database.pending_calls import RECENT_SECONDS
+from store.durations import format_duration
 from store.errors import PathmeshError
 from store.health.cells import ALERT_DESTINATION, GOSSIP_REACH, MULTIPATH_MAP, NODE_FACTS, STORAGE
 from store.replica.auth.key_rotation import successor_actor
@@ -196,7 +196,7 @@ def _not_connected(node: Node, peer: Peer, failure: ExplainedFailure | None, sev
     no_inbound = status is not PeerStatus.ONLINE or peer.name in reach.unheard
     no_outbound = not peer.up if status is not PeerStatus.ONLINE else peer.name in reach.unreached
     age = engine.failure_detector.direct_age_ms(peer.name, now)
-    since = "since this agent started" if age is None else f"for {approximate_duration(age / 1000)}"
+    since = "since this agent started" if age is None else f"for {format_duration(age / 1000)}"
     own_port = f"this node's mesh port{f' ({member.endpoint})' if member is not None else ''}"
     attempt_ms = engine.replaced_key_seen_ms(peer.name)
     # A node that rotates its keys may use the old ones briefly, so only an attempt well after its last message counts.
@@ -260,4 +260,4 @@ def _check_clocks(node: Node) -> Iterator[Finding]:
         if name in node.view.node_names() and abs(seconds) > MAX_TOLERATED_SKEW_SECONDS:
             direction = "ahead of" if seconds > 0 else "behind"
             message = "the wall clock of {peer} is {offset} {direction} this node's clock"
-            yield finding(CLOCK_SKEW, message, peer=name, offset=approximate_duration(abs(seconds)), direction=direction)
+            yield finding(CLOCK_SKEW, message, peer=name, offset=format_duration(abs(seconds)), direction=direction)

@@ -5,7 +5,6 @@ from functools import partial
 
 from agent.base.statedir.node_identity import rejoin_steps
 from agent.cluster.problems.collector import OwnFindings
-from agent.cluster.view.time_format import approximate_duration
 from agent.features.membership.admins import admin_names
 from agent.node import Node
 from gossip.sync import quotas
@@ -32,6 +31,7 @@ from store.codes.hints import NODE, fill_alternatives
 from store.codes.node_lifecycle import CLONED, DATABASE_DAMAGED, DATABASE_LOST, DATABASE_RESTORED, GUARD_MISSING, RESTORED
 from store.codes.revocation import EDITS_DAMAGED, EDITS_FELL, NAMES_ALIKE, NO_ADMIN, SPLIT
 from store.codes.table import CODE_TABLE, advice_for
+from store.durations import format_duration
 from store.errors import abbreviate_list
 from store.replica import feature_level
 from store.replica.auth.members import MemberState
@@ -211,7 +211,7 @@ def _name_with_age(node: Node, name: str) -> str:
     age = node.view.age_seconds(name)
     if age is None:
         return f"{name} (no contact since this agent started)"
-    return f"{name} (last seen {approximate_duration(age)} ago)" if age > 15 else name
+    return f"{name} (last seen {format_duration(age)} ago)" if age > 15 else name
 
 
 def list_names(names: Collection[str]) -> str:

@@ -10,6 +10,8 @@ import en from "./strings/en.js";
 
 const CATALOGUES = { en: { ...en, ...agentTexts }, de };
 const UNITS = ["byte", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+/** Their symbols are the same in all languages. */
+const TIME_UNITS = [[86_400, "d"], [3600, "h"], [60, "min"], [1, "s"]];
 
 /** The page language: the first of the browser's languages that has a catalogue. */
 export const language = (navigator.languages ?? [navigator.language])
@@ -95,10 +97,16 @@ export function formatTime(value) {
 /** Format a Date with the options of `Intl.DateTimeFormat`. */
 export const formatDate = (date, options) => date.toLocaleString(locale, options);
 
-/** Format an age in a single unit. */
+/** Format an age or a duration in its largest unit and the next one, exactly as `format_duration` does for the command line. */
 export function formatAge(seconds) {
-  const [value, unit] = seconds < 120 ? [seconds, "second"] : seconds < 7200 ? [seconds / 60, "minute"] : seconds < 172_800 ? [seconds / 3600, "hour"] : [seconds / 86_400, "day"];
-  return new Intl.NumberFormat(locale, { style: "unit", unit, unitDisplay: "short", maximumFractionDigits: 0 }).format(value);
+  const parts = [];
+  let rest = Math.max(0, Math.floor(seconds));
+  for (const [size, unit] of TIME_UNITS) {
+    const count = Math.floor(rest / size);
+    rest %= size;
+    if (count || parts.length) parts.push(count ? `${count} ${unit}` : "");
+  }
+  return parts.slice(0, 2).join(" ").trim() || "0 s";
 }
 
 /** Compare names in natural order, with embedded numbers compared by value. */

@@ -42,7 +42,7 @@ def test_the_status_screen_names_the_problems(run: Run, fake_agent: Any) -> None
         f"2 of 2 nodes online, seen from n1; configuration version {fake_agent.digest[:12]}",
         "",
         "PROBLEMS",
-        "  warning  3f2a91c0  alias vmpool-a is taken (60 s)",
+        "  warning  3f2a91c0  alias vmpool-a is taken (1 min)",
         "           give it another alias.",
         "  error: n2: not-installed: multipathd is not installed",
         "    step: apt install multipath-tools",
@@ -83,7 +83,7 @@ def test_an_apply_error_that_is_a_finding_is_not_repeated(run: Run, fake_agent: 
     ]
     problems = run("status", "-v").stdout.partition("PROBLEMS\n")[2].partition("\n\n")[0].splitlines()
     assert problems == [
-        "  warning  3f2a91c0  alias vmpool-a is taken (60 s)",
+        "  warning  3f2a91c0  alias vmpool-a is taken (1 min)",
         "           give it another alias.",
         "  note: n2: clock-skew: 31 s",
     ]

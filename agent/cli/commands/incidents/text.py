@@ -12,6 +12,7 @@ from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, FormattedValue, TableCell, format_table, format_value, printable_line
 from agent.cluster.diagnosis.impact.text import with_mounts
+from store.durations import format_duration
 from store.errors import abbreviate_list, amount
 
 if TYPE_CHECKING:
@@ -219,10 +220,5 @@ def _total_time(total: "IncidentTotalJson", seconds: int | None) -> str:
 
 
 def _duration(seconds: int) -> str:
-    """Format a duration in its two largest units."""
-    rest, parts = seconds, list[str]()
-    for size, unit in ((86400, "d"), (3600, "h"), (60, "min"), (1, "s")):
-        count, rest = divmod(rest, size)
-        if count or parts:
-            parts.append(f"{count} {unit}" if count else "")
-    return FormattedValue(" ".join(parts[:2]).strip() or "<1 s", seconds)
+    """Format the duration of an incident, which is never zero."""
+    return FormattedValue(format_duration(seconds) if seconds else "<1 s", seconds)

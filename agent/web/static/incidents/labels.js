@@ -11,7 +11,7 @@ export function incidentStyle({ severity, planned }) {
 /** Return the time for which the subject or the selection was down. */
 export function durationText({ down_seconds: seconds, end, partly_observed: partly, estimated }) {
   const accuracy = (estimated && "incidents.about") || (partly && "incidents.at-least");
-  const duration = accuracy ? t(accuracy, { duration: formatAge(seconds) }) : formatAge(seconds);
+  const duration = accuracy ? t(accuracy, { duration: formatAge(seconds) }) : seconds ? formatAge(seconds) : "<1 s";
   return end === null ? t("incidents.ongoing", { duration }) : duration;
 }
 

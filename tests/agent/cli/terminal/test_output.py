@@ -68,7 +68,9 @@ def test_a_size_is_short(size: int) -> None:
     assert len(format_size(size)) <= 10
 
 
-@pytest.mark.parametrize(("age", "text"), [(0.44, "0.4 s"), (59, "59 s"), (150, "2 min"), (7300, "2 h"), (200000, "2 d"), (None, "-")])
+@pytest.mark.parametrize(
+    ("age", "text"), [(0.44, "0.4 s"), (59, "59 s"), (150, "2 min 30 s"), (7300, "2 h 1 min"), (200000, "2 d 7 h"), (None, "-")]
+)
 def test_ages(age: float | None, text: str) -> None:
     assert format_age(age) == text
 

@@ -83,7 +83,7 @@ def test_an_outage_has_its_own_duration_beside_a_lasting_problem_and_with_anothe
     world.run(300, lun("b"), lun("a"), step=10)
     world.broken = {"n1"}
     world.run(200, lun("b"), step=10)
-    assert world.last["node"] == "n2" and "The problems that have ended lasted 5 minutes." in world.last["text"]
+    assert world.last["node"] == "n2" and "The problems that have ended lasted 5 min." in world.last["text"]
 
 
 def test_the_outage_of_a_node_ends_when_it_returns() -> None:
@@ -101,7 +101,7 @@ def test_after_a_restart_the_duration_is_a_minimum() -> None:
     restart(world)
     world.run(300, lun("a"), step=10)
     world.run(10, step=10)
-    assert "The problems lasted at least 10 minutes." in world.last["text"]
+    assert "The problems lasted at least 10 min." in world.last["text"]
 
 
 def test_a_problem_does_not_end_because_its_node_becomes_unreachable() -> None:

@@ -246,7 +246,7 @@ async def test_members_that_block_compaction_are_named(first: Any, monkeypatch: 
 async def test_clocks_that_are_off_are_only_mentioned(first: Any) -> None:
     first.clock_skew.offsets = lambda: {"n2": -7300.0, "n1": 5.0, "n9": 1e6}
     [finding] = doctor_findings(first)
-    assert finding.code == "clock-skew" and finding.severity == "info" and "n2 is 2 hours behind" in finding.message
+    assert finding.code == "clock-skew" and finding.severity == "info" and "n2 is 2 h 1 min behind" in finding.message
 
 
 async def test_low_disk_space_and_open_files_are_checked(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.cluster.view.matrix.cell_json import blocks_io, cell_json, map_problem_codes, row_json
-from agent.cluster.view.time_format import approximate_duration, format_timestamp
+from agent.cluster.view.time_format import format_timestamp
 from apply.cells.multipath_map import no_paths
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.health.matrix import CellState, EffectiveCell, RollUp, Row
@@ -105,13 +105,6 @@ def test_a_row_asks_for_the_position_of_each_cell() -> None:
     document = row_json(Row(MULTIPATH_MAP, A, RollUp.HEALTHY, {"n1": shown, "n2": shown}), lambda node, kind, name: int(node[1]))
     assert {name: cell["seq"] for name, cell in document["nodes"].items()} == {"n1": 1, "n2": 2}
     assert (document["kind"], document["id"], document["state"]) == (MULTIPATH_MAP, A, "healthy")
-
-
-@pytest.mark.parametrize(
-    ("seconds", "words"), [(3.0, "3 s"), (119.0, "119 s"), (180.0, "3 minutes"), (8000.0, "2 hours"), (9e5, "10 days")]
-)
-def test_ages_are_formatted_for_humans(seconds: float, words: str) -> None:
-    assert approximate_duration(seconds) == words
 
 
 ANYTHING = st.recursive(
