@@ -4,7 +4,11 @@ It holds the reconcile journal, the allow-list ownership manifest and the path b
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Protocol
+from typing import Protocol, TypeVar
+
+import msgspec
+
+_Value = TypeVar("_Value")
 
 
 class Records(Protocol):
@@ -35,3 +39,11 @@ class MemoryRecords:
         for name in delete:
             records.pop(name, None)
         records.update(put)
+
+
+def decode_json(data: bytes, kind: type[_Value]) -> _Value | None:
+    """Return the value of a record in JSON, or None if the record is empty or damaged."""
+    try:
+        return msgspec.json.decode(data, type=kind)
+    except (msgspec.MsgspecError, UnicodeDecodeError):
+        return None

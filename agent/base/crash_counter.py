@@ -15,6 +15,7 @@ import msgspec
 
 from agent.base.runtime_files import RuntimeFiles
 from gossip.runner import boottime_ms
+from store.kv import decode_json
 
 MARKER_FILE = "running"
 CRASHES_FILE = "crashes.json"
@@ -68,10 +69,7 @@ class CrashCounter:
 
 def decode_crashes(content: bytes) -> Crashes:
     """Return the stored crashes. A damaged file has none."""
-    try:
-        return msgspec.json.decode(content, type=Crashes)
-    except msgspec.MsgspecError:
-        return Crashes()
+    return decode_json(content, Crashes) or Crashes()
 
 
 def _uptime() -> float:

@@ -10,6 +10,7 @@ import msgspec
 
 from store.health.cells import ALERT_DESTINATION
 from store.health.detail import Detail
+from store.kv import decode_json
 
 DESTINATION_KIND = ALERT_DESTINATION
 """The kind of the cells that contain a `DeliveryReport` and of the records that contain a `SentAlert`. Both are keyed by destination id."""
@@ -58,7 +59,4 @@ class DeliveryReport(Detail, frozen=True):
 
 def decode_sent(record: bytes) -> SentAlert:
     """Decode a stored record. An unreadable record is treated as if no alert had been sent."""
-    try:
-        return msgspec.json.decode(record, type=SentAlert)
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        return SentAlert()
+    return decode_json(record, SentAlert) or SentAlert()

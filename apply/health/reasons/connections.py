@@ -14,7 +14,7 @@ from apply.host.identity.transports import is_in_session, is_nvme
 from apply.host.kernel.iscsi import SessionDetail, session_details
 from apply.host.kernel.nvme_connections import FABRIC_TRANSPORTS, FabricController, fabric_controllers, subsystem_of_map
 from apply.options.portals import DEFAULT_INTERFACE, canonical_portal
-from store.kv import Records
+from store.kv import Records, decode_json
 
 RECORD_KIND, RECORD_ID = "connections", "known"
 MAX_KNOWN = 1024
@@ -26,10 +26,7 @@ Ends = Callable[[str], tuple[str, str]]
 
 async def load_known(records: Records) -> list[ConnectionSettings]:
     """Return the remembered connections. A damaged record has none."""
-    try:
-        return msgspec.json.decode((await records.load(RECORD_KIND)).get(RECORD_ID, b"[]"), type=list[ConnectionSettings])
-    except msgspec.MsgspecError:
-        return []
+    return decode_json((await records.load(RECORD_KIND)).get(RECORD_ID, b"[]"), list[ConnectionSettings]) or []
 
 
 async def save_known(records: Records, known: Sequence[ConnectionSettings]) -> None:

@@ -6,6 +6,7 @@ import msgspec
 from msgspec.structs import replace
 
 from apply.host.scsi.devices import ScsiDevice
+from store.kv import decode_json
 
 
 class RecordedPath(msgspec.Struct, frozen=True):
@@ -68,7 +69,4 @@ def encode_record(record: RetireRecord) -> bytes:
 
 def decode_record(data: bytes) -> RetireRecord:
     """Return the record in the journal data. Empty or damaged data yields a new record, so that every check is made again."""
-    try:
-        return msgspec.json.decode(data, type=RetireRecord)
-    except (msgspec.MsgspecError, UnicodeDecodeError):
-        return RetireRecord()
+    return decode_json(data, RetireRecord) or RetireRecord()

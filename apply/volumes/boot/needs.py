@@ -20,6 +20,8 @@ from typing import NamedTuple, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from store.kv import decode_json
+
 _Item = TypeVar("_Item")
 NEEDS_RECORD_KIND, NEEDS_RECORD = "needs", "node"
 
@@ -105,7 +107,4 @@ def _is_still_needed(need: Need, scan: Scan) -> bool:
 
 def decode_list(stored: bytes, kind: type[list[_Item]]) -> list[_Item]:
     """Return the needs, origins or mounts of a record, or none if the record is missing or damaged."""
-    try:
-        return msgspec.json.decode(stored, type=kind)
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        return []
+    return decode_json(stored, kind) or []

@@ -3,6 +3,7 @@
 import msgspec
 
 from apply.volumes.usable.file_systems import MountRecord
+from store.kv import decode_json
 
 USABLE_RECORD_KIND, USABLE_RECORD = "usable", "node"
 
@@ -17,8 +18,5 @@ class Memory(msgspec.Struct, frozen=True):
 
 def decode_memory(stored: bytes, boot_id: str) -> Memory:
     """Return the stored state, or an empty one if the record is missing, damaged or from another boot."""
-    try:
-        memory = msgspec.json.decode(stored, type=Memory)
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        return Memory(boot_id)
-    return memory if memory.boot_id == boot_id else Memory(boot_id)
+    memory = decode_json(stored, Memory)
+    return memory if memory is not None and memory.boot_id == boot_id else Memory(boot_id)

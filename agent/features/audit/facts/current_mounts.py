@@ -25,6 +25,7 @@ from agent.features.audit.model.rival_mounts import Compared, MountReports, Peer
 from agent.host.readers.source import AuditHost, Reader, Source, root_of
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
 from apply.volumes.unannounced_use import UnannouncedUse
+from store.kv import decode_json
 from store.threads import run_in_own_thread
 
 RECORD_KIND, RECORD_ID = "current-mounts", "with-rivals"
@@ -138,7 +139,7 @@ class CurrentMountReader:
 
     async def _load(self) -> None:
         self._stored = (await self._host.records.load(RECORD_KIND)).get(RECORD_ID, b"")
-        self._kept = _decode(self._host.runtime_files.read(RUNTIME_FILE) or b"")
+        self._kept = decode_json(self._host.runtime_files.read(RUNTIME_FILE) or b"", CurrentMountFacts)
         facts = decode_mounts(self._stored) if self._kept is None else self._kept
         self._mounts = facts.mounts
         self._ended = facts.ended
@@ -168,15 +169,7 @@ class CurrentMountReader:
 
 def decode_mounts(record: bytes) -> CurrentMountFacts:
     """Return the stored mounts and pools. A missing or damaged record has none."""
-    facts = _decode(record)
-    return CurrentMountFacts() if facts is None else facts
-
-
-def _decode(content: bytes) -> CurrentMountFacts | None:
-    try:
-        return msgspec.json.decode(content, type=CurrentMountFacts)
-    except msgspec.MsgspecError:
-        return None
+    return decode_json(record, CurrentMountFacts) or CurrentMountFacts()
 
 
 def _new_token() -> str:
