@@ -16,6 +16,7 @@ import msgspec
 from apply.config.option_conflicts import check_option_conflicts
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options
 from store.errors import UsageError
+from store.grouping import group_by
 from store.limits import limit
 from store.section_config import format_document
 
@@ -210,9 +211,7 @@ def _build_units(before: Document, changes: Changes) -> list[_Unit]:
         for other in needed:
             if changes[other] is None and changes[key] is not None and find_root(other) != find_root(key):
                 parents[find_root(other)] = find_root(key)
-    groups: dict[str, list[str]] = {}
-    for key in changes:
-        groups.setdefault(find_root(key), []).append(key)
+    groups = group_by(changes, find_root)
     return [_build_unit(before, changes, keys, set().union(*(needs[key] for key in keys)) - {*keys}) for keys in groups.values()]
 
 

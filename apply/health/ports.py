@@ -39,6 +39,7 @@ from apply.host.kernel.local_disks import LocalDisk, local_disk
 from apply.host.kernel.nvme_records import Controller, Subsystem
 from apply.host.port_sysfs import PortSysfs
 from apply.multipathd.topology import sanitize
+from store.grouping import group_by
 from store.health.cells import SAN_PORTS, Cell
 from store.kv import Records
 
@@ -225,9 +226,7 @@ class PortCollector:
 
     def _sas_ports(self) -> dict[str, HostPort]:
         """Return the SAS ports. Cards behind one PCIe port have one name, so they form one port whose adapter is unknown."""
-        by_port: dict[str, list[sas.SasHost]] = defaultdict(list)
-        for host in sas.hosts(self._root):
-            by_port[self._host_port(PathKind.SAS, host.name)].append(host)
+        by_port = group_by(sas.hosts(self._root), lambda host: self._host_port(PathKind.SAS, host.name))
         ports = {}
         for port, hosts in by_port.items():
             former_ids = {self._host_port(PathKind.SAS, host.function) for host in hosts} - {port}

@@ -19,7 +19,7 @@ is asked once, and has 8 seconds to answer. A path that is silent or leads to an
 The kernel keeps its cached WWID when a failed path returns, so only the question finds a number that was reused during the failure.
 """
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -34,6 +34,7 @@ from apply.health.saved_history import OtherDiskPath
 from apply.host.cached_identity import CachedIdentities
 from apply.multipathd.topology import LunPaths, Map, Topology
 from store.codes.maps import PATH_REASSIGNED
+from store.grouping import group_by
 from store.health.cells import Cell
 
 REREAD_SECONDS = 180.0
@@ -158,9 +159,7 @@ class WrongDiskTracker:
         suspects = self._read_cached_wwids(now) | self._find_reassigned(lun_paths)
         self._suspect(suspects | {self._reported.pop() for _ in range(len(self._reported))})
         doubtful = [path for path in self._paths.values() if path.reassigned or (path.in_map and path.check is not Check.NONE)]
-        by_map = defaultdict(list)
-        for path in doubtful:
-            by_map[path.wwid].append(path)
+        by_map = group_by(doubtful, lambda path: path.wwid)
         wrong = {}
         for wwid, paths in by_map.items():
             working = {path.dev for _, path in topology.by_wwid[wwid].paths() if classify_path(path)[0] in USABLE}

@@ -29,6 +29,7 @@ from apply.volumes.inventory.domain_stamps import domains_stamp
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, UseKind, vg_in_dm_name
 from apply.volumes.inventory.namespaces import former_devices, present_devices
 from apply.volumes.inventory.reader import Inventory
+from store.grouping import group_by
 from store.text_decoding import replace_unprintable
 
 _LV_UUID = re.compile(r"LVM-(?P<group>[A-Za-z0-9]{32})[A-Za-z0-9]{32}(?P<layer>-.*)?")
@@ -98,9 +99,7 @@ def scan_usage(root: Path = Path("/"), cache: DeviceCache | None = None, before:
         uuids = {device.kernel: device.uuid for device in before.all_devices}
         namespaces += list(former_devices(inventory, namespaces, before.namespaces, uuids))
     maps = (*(device for device in mapper_devices if device.wwid), *namespaces)
-    by_wwid: dict[str, list[BlockDevice]] = {}
-    for device in maps:
-        by_wwid.setdefault(device.wwid, []).append(device)
+    by_wwid = group_by(maps, lambda device: device.wwid)
     stacked = {wwid: tuple(inventory.above(devices)) for wwid, devices in by_wwid.items()}
     kernel_uses = {device: inventory.uses(device, ()) for device in set(maps).union(*stacked.values())}
     explained = {device.number: len(device.holders) + len(uses) for device, uses in kernel_uses.items()}

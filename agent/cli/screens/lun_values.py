@@ -9,6 +9,7 @@ from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, TableCell, printable_line
 from store.errors import abbreviate_list
+from store.grouping import group_by
 
 if TYPE_CHECKING:
     from agent.responses.status import LunValueJson
@@ -92,9 +93,7 @@ def _table(console: Console, values: "Sequence[LunValueJson]") -> list[str]:
 
 def _equal_entries(values: "Sequence[LunValueJson]") -> "list[list[LunValueJson]]":
     """Group the entries that differ only in the directory of their file."""
-    groups: dict[object, list[LunValueJson]] = defaultdict(list)
-    for entry in values:
-        groups[entry["option"], entry["value"], entry["source"], PurePath(entry["file"] or "").name].append(entry)
+    groups = group_by(values, lambda entry: (entry["option"], entry["value"], entry["source"], PurePath(entry["file"] or "").name))
     return list(groups.values())
 
 

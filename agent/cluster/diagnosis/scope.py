@@ -9,6 +9,7 @@ from agent.cluster.diagnosis.san_errors import errors_of
 from store.codes.finding import Finding
 from store.codes.table import FORBIDS_REASSURANCE, RISKS_DATA, needs_action
 from store.document import STORAGE_PREFIX, WWID_PREFIX
+from store.grouping import group_by
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, roll_up, worst
 
@@ -149,9 +150,7 @@ def _subsystem_of(row: Row, namespaces: Collection[Row]) -> Row:
 
 def evidence_per_lun(evidence: Evidence) -> Iterator[tuple[Row, Evidence]]:
     """Yield the row of each LUN and NVMe subsystem with the evidence that concerns it."""
-    problems: dict[str, list[Finding]] = {}
-    for problem in evidence.problems:
-        problems.setdefault(problem.key, []).append(problem)
+    problems = group_by(evidence.problems, lambda problem: problem.key)
     conflicts = set(evidence.conflicts)
     for kind in KINDS_WITH_PATHS:
         for name, row in evidence.rows[kind].items():

@@ -20,6 +20,7 @@ from apply.cells.apply_outcome import ApplyDetail
 from store.codes.maps import FLAPPING, RECOVERING, REPORTER_UNHEARD
 from store.codes.table import code_in_sentence
 from store.errors import abbreviate_list
+from store.grouping import group_by
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP
 from store.health.matrix import ROLL_UP_SEVERITY, SEVERITY, CellState, EffectiveCell, RollUp, Row
 from store.limits import limit
@@ -145,9 +146,7 @@ class MatrixEvents:
     def _flap_groups(self, comparison: _Comparison, kind: str, node: str, names: list[str], after: str) -> Iterator[tuple[bool, list[str]]]:
         """Yield the groups of resources that flap damping treats alike, each with whether its change is planned."""
         in_maintenance = comparison.planned_before if after == CellState.HEALTHY else self._planned
-        by_plan = defaultdict(list)
-        for name in names:
-            by_plan[name in comparison.retiring or (node, name) in in_maintenance].append(name)
+        by_plan = group_by(names, lambda name: name in comparison.retiring or (node, name) in in_maintenance)
         for planned, members in by_plan.items():
             for group in self._damper.group_by_history(kind, members, node):
                 yield planned, group

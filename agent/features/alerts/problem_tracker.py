@@ -30,6 +30,7 @@ from store.codes.maps import (
 )
 from store.codes.storages import LVM_BLOCKED, PROXMOX_LUN_DEGRADED, SESSION_MISSING
 from store.codes.table import DESCRIBES_MAP, FOLLOWS_RESTART, LACKS_DEVICE, STOPS_IO, TOO_FEW_PATHS
+from store.grouping import group_by
 from store.health.matrix import CellState
 from store.limits import limit
 
@@ -212,9 +213,7 @@ class ProblemTracker:
         of the cluster. The `undecided` nodes may have a problem that is not confirmed yet. `maintenance_epochs` are those of the
         nodes in maintenance whose state is known. The hosts of the `booting` nodes are in their first two minutes.
         """
-        by_key: dict[str, list[AlertFinding]] = {}
-        for problem in problems:
-            by_key.setdefault(problem.key, []).append(problem)
+        by_key = group_by(problems, lambda problem: problem.key)
         self._track_silence(by_key, epochs, now)
         self._track_late_paths(by_key, booting)
         self._since = {key: self._since.get(key, now) for key in (*by_key, *self._silence_seen)}

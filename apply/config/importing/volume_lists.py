@@ -4,13 +4,13 @@ Their entries are only matched to known LUNs. A WWID is never constructed from a
 """
 
 import re
-from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from apply.config.importing.table_columns import has_other_wwid_column, is_blank, is_quantity, serial_column, titled_name_column
 from apply.config.importing.table_rows import GAP, SAMPLE_ROWS, SEPARATORS, SPACE, Row, split_rows
 from apply.syntax.storage_cfg import lun_link, namespace_in_base
+from store.grouping import group_by
 
 _HEX_SERIAL = re.compile(r"[0-9a-f]{16,33}", re.IGNORECASE)
 _ONTAP_SERIAL = re.compile(r"[!-~]{12}")
@@ -39,9 +39,7 @@ class SerialIndex:
     """Known WWIDs, indexed by their last digits. Many arrays form a WWID from the vendor's prefix and the volume's serial number."""
 
     def __init__(self, wwids: Iterable[str]) -> None:
-        self._by_end: dict[str, list[str]] = defaultdict(list)
-        for wwid in sorted(wwids):
-            self._by_end[wwid[-_SHORTEST_SERIAL:]].append(wwid)
+        self._by_end = group_by(sorted(wwids), lambda wwid: wwid[-_SHORTEST_SERIAL:])
 
     def matches(self, serial: str) -> list[str]:
         """Return the WWIDs that end with a serial number."""

@@ -5,9 +5,10 @@ from collections.abc import Collection, Iterator, Mapping
 
 from apply.config.checks.missed_luns import Miss
 from apply.multipathd.topology import DaemonSnapshot
-from apply.syntax.effective_value import DeviceKey, array_settings, device_entries, device_key, same_value
+from apply.syntax.effective_value import array_settings, device_entries, device_key, same_value
 from apply.syntax.keywords import FILE_GRAMMAR, SYNONYMS, ValueEffect
 from apply.syntax.reader import Statement
+from store.grouping import group_by
 from store.shell import in_sentence
 
 _TIMEOUTS = ("no_path_retry", "fast_io_fail_tmo", "dev_loss_tmo")
@@ -70,9 +71,7 @@ def _device_pairs(files: Statement, daemon: DaemonSnapshot) -> Iterator[tuple[li
     """
     loaded = device_entries(daemon.config)
     models = _mapped_models(daemon)
-    sections: dict[DeviceKey, list[Statement]] = {}
-    for device in files.devices():
-        sections.setdefault(device_key(device), []).append(device)
+    sections = group_by(files.devices(), device_key)
     for key, devices in sections.items():
         may_be_for_another_revision = key.revision is not None and key not in loaded
         if not may_be_for_another_revision and any(key.matches(*model) for model in models):

@@ -19,6 +19,7 @@ from apply.health.path_history import recovery_time
 from apply.options.values import WWID_PATTERN
 from store.codes.entry import MaybeCode
 from store.codes.maps import PATHS_UNVERIFIED, WRONG_DISK
+from store.grouping import group_by
 
 
 class PathStatus(Struct, frozen=True, gc=False, array_like=True):
@@ -170,10 +171,7 @@ class PathInputsBuilder:
 
     @cached_property
     def _sessions(self) -> dict[str, list[tuple[str, str]]]:
-        by_target: dict[str, list[tuple[str, str]]] = {}
-        for session in sorted(self._rules.sessions):
-            by_target.setdefault(session[0], []).append(session)
-        return by_target
+        return group_by(sorted(self._rules.sessions), lambda session: session[0])
 
 
 def left_out_devices(inputs: MapInputs, *, path_missing: bool) -> list[str]:

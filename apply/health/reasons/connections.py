@@ -1,6 +1,5 @@
 """The sessions and controllers that a host has and once had. The kernel forgets how a connection was made when it deletes it."""
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
 from pathlib import Path
@@ -14,6 +13,7 @@ from apply.host.identity.transports import is_in_session, is_nvme
 from apply.host.kernel.iscsi import SessionDetail, session_details
 from apply.host.kernel.nvme_connections import FABRIC_TRANSPORTS, FabricController, fabric_controllers, subsystem_of_map
 from apply.options.portals import DEFAULT_INTERFACE, canonical_portal
+from store.grouping import group_by
 from store.kv import Records, decode_json
 
 RECORD_KIND, RECORD_ID = "connections", "known"
@@ -126,20 +126,14 @@ class HostConnections:
 
     @cached_property
     def _sessions_by_portal(self) -> dict[tuple[str, str], list[SessionDetail]]:
-        sessions = defaultdict(list)
-        for session in self.sessions:
-            sessions[session.target.lower(), session.portal].append(session)
-        return sessions
+        return group_by(self.sessions, lambda session: (session.target.lower(), session.portal))
 
     @cached_property
     def _controllers_by_place(self) -> dict[tuple[object, ...], list[ConnectionSettings]]:
         return self._by_place(map(controller_settings, self.controllers))
 
     def _by_place(self, connections: Iterable[ConnectionSettings]) -> dict[tuple[object, ...], list[ConnectionSettings]]:
-        by_place = defaultdict(list)
-        for connection in connections:
-            by_place[self.place(connection.path, connection.nqn)].append(connection)
-        return by_place
+        return group_by(connections, lambda connection: self.place(connection.path, connection.nqn))
 
 
 def session_path(session: SessionDetail, target: str = "") -> str:

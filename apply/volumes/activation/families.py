@@ -1,10 +1,10 @@
 """The thin pools and the copy-on-write snapshots that a boot activates, according to LVM's report."""
 
-from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 
 from apply.cells.audit.boot import Family
 from apply.volumes.lvm import volume_families
+from store.grouping import group_by
 
 FAMILY_FIELDS = ("vg_name", "lv_name", "segtype", "pool_lv", "origin")
 
@@ -15,9 +15,7 @@ def fragile_families(rows: Sequence[Mapping[str, str]], automatic: Collection[st
     `rows` are the `FAMILY_FIELDS` of one group, and `automatic` has the names of the volumes that LVM may autoactivate.
     """
     roots = volume_families(rows)
-    members = defaultdict(list)
-    for row in rows:
-        members[roots[row["lv_name"]]].append(row)
+    members = group_by(rows, lambda row: roots[row["lv_name"]])
     families = []
     has_plain = False
     for _, family in sorted(members.items()):

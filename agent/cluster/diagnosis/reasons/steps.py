@@ -12,6 +12,7 @@ from apply.cells.connections import ConnectionSettings, Key
 from apply.cells.path_reasons import DownPaths, ListedDevice, Reason, Remedy
 from apply.host.identity.transports import Medium, is_in_session, medium_of
 from apply.host.scsi.devices import attribute_file
+from store.grouping import group_by
 from store.shell import shell_command
 
 LOGGED_IN = "logged-in"
@@ -77,9 +78,7 @@ def describe(entry: DownPaths) -> str:
 
 def reason_step(paths: Sequence[ExplainedPaths], reasons: Reasons, problem_id: str) -> ReasonStep | None:
     """Return the step for the reason of the most paths, else the one for their candidates, or None if nothing is known."""
-    by_reason: dict[str, list[ExplainedPaths]] = defaultdict(list)
-    for item in filter(_is_understood, paths):
-        by_reason[item.entry.reason].append(item)
+    by_reason = group_by(filter(_is_understood, paths), lambda item: item.entry.reason)
     if not by_reason:
         is_logged_in = bool(paths) and all(item.entry.evidence and not (item.entry.reason or item.entry.candidates) for item in paths)
         return ReasonStep(_for_medium(LOGGED_IN, paths), "", _values(paths, LOGGED_IN, reasons)) if is_logged_in else None

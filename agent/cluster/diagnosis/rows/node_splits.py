@@ -1,10 +1,10 @@
 """The splitting of a finding whose nodes need different messages or hints. This module does no I/O."""
 
-from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from store.codes.advice import Hint
 from store.codes.finding import Finding
+from store.grouping import group_by
 
 
 def for_nodes(problem: Finding, nodes: Collection[str]) -> Finding:
@@ -15,9 +15,7 @@ def for_nodes(problem: Finding, nodes: Collection[str]) -> Finding:
 
 def split_by_node(problem: Finding, case_on: Callable[[Finding, str], Finding]) -> Iterator[Finding]:
     """Yield each distinct case that `case_on` makes of the finding, for the nodes that have it."""
-    nodes_by_case = defaultdict(list)
-    for node in problem.nodes:
-        nodes_by_case[case_on(problem, node)].append(node)
+    nodes_by_case = group_by(problem.nodes, lambda node: case_on(problem, node))
     return (for_nodes(case, nodes) for case, nodes in nodes_by_case.items())
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import time
-from collections import defaultdict
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
@@ -22,6 +21,7 @@ from apply.volumes.usable.file_systems import FileSystemMonitor
 from apply.volumes.usable.idle_luns import idle_luns
 from apply.volumes.usable.memory import USABLE_RECORD, USABLE_RECORD_KIND, Memory, decode_memory
 from store.errors import UsageError
+from store.grouping import group_by
 from store.health.cells import NVME_SUBSYSTEM
 from store.threads import run_in_own_thread
 
@@ -144,10 +144,7 @@ def _map_devices(maps: NodeMaps) -> dict[str, MapDevices]:
 
 
 def _by_value(values: Mapping[str, str]) -> dict[str, list[str]]:
-    wwids = defaultdict(list)
-    for wwid in sorted(values):
-        wwids[values[wwid]].append(wwid)
-    return dict(wwids)
+    return group_by(sorted(values), lambda wwid: values[wwid])
 
 
 def _bounded(unchecked: Mapping[str, Collection[str]]) -> dict[str, list[str]]:

@@ -9,7 +9,6 @@ hypervisor waits for the device or the mount.
 """
 
 import re
-from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
@@ -28,6 +27,7 @@ from apply.volumes.boot.entries import present_device
 from apply.volumes.boot.login_owners import pool_groups
 from apply.volumes.inventory.model import lv_in_dm_name, vg_in_dm_name
 from store.codes.audit.mounts import GUEST_DISK_UNSTABLE
+from store.grouping import group_by
 
 _VOLUME = re.compile(r"/dev/([^/]+)/([^/]+)")
 _SAVE_DISK = (
@@ -58,9 +58,7 @@ class Guests:
 
     def guests(self) -> Iterator[Layer]:
         """Yield the layer of each guest that has a disk on a LUN."""
-        by_guest: dict[str, list[Reference]] = defaultdict(list)
-        for disk in dict.fromkeys(self._hypervisor.disks):
-            by_guest[disk.guest].append(disk)
+        by_guest = group_by(dict.fromkeys(self._hypervisor.disks), lambda disk: disk.guest)
         for guest, disks in sorted(by_guest.items()):
             # The name by which a running guest has opened a disk does not matter if it gets another at its next start.
             lost = self._unsaved(disks)

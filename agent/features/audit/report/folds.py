@@ -16,6 +16,7 @@ from store.codes.audit.boot import SINGLE_INTERFACE
 from store.codes.entry import Code
 from store.codes.finding_json import StepJson
 from store.errors import abbreviate_list
+from store.grouping import group_by
 from store.shell import shell_command
 
 MAX_IDS = 1024
@@ -90,9 +91,7 @@ def _equal_entries(entries: Sequence[Entry]) -> Iterator[list[int]]:
 
 def _fold_json(code: Code, members: Sequence[Entry], evidence: AuditEvidence, *, has_cluster: bool) -> AuditFoldJson:
     first = members[0]
-    by_step: dict[str, list[Entry]] = defaultdict(list)
-    for member in members:
-        by_step[member.cure].append(member)
+    by_step = group_by(members, lambda member: member.cure)
     ids = list(dict.fromkeys(name for member in members for name in member.ids))
     can_accept = has_cluster and first.can_accept
     verdict = first.result.verdict

@@ -17,6 +17,7 @@ from store.codes.advice import Advice, Step, as_advice
 from store.codes.audit import boot, mounts
 from store.codes.entry import Code
 from store.codes.table import CONDITIONS
+from store.grouping import group_by
 
 MAX_NAMES = 32
 _RULES: Mapping[str, Sequence[Code]] = {
@@ -113,9 +114,7 @@ def _rows(layers: NodeLayers, judged: Sequence[_Judged], top: int) -> list[tuple
         kind = judged[position].kind
         return kind in (Kind.SERVICE, Kind.SOFTWARE) and _rank(kind), depths[position], _rank(kind), judged[position]
 
-    rows: dict[_Judged, list[int]] = defaultdict(list)
-    for position in sorted(depths, key=order):
-        rows[judged[position]].append(position)
+    rows = group_by(sorted(depths, key=order), lambda position: judged[position])
     return [(judged[top], [top]), *rows.items()]
 
 

@@ -3,7 +3,6 @@
 They ask `Exposures`, as `pathmesh san ok-to-stop` does. `single-interface` covers iSCSI, and `single-physical-port` all other LUNs.
 """
 
-from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from agent.cluster.san.caveats import Caveat, Retry, caveat
@@ -20,6 +19,7 @@ from agent.features.audit.model.check import NotChecked, Result, Statement, Warn
 from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import BootLunFacts
 from apply.host.identity.transports import is_in_session
+from store.grouping import group_by
 
 _ARP_CURE = (
     "By default, interfaces in one subnet answer ARP requests for each other. Bind each connection to its interface, and set the sysctls "
@@ -111,10 +111,7 @@ def _about_links(template: str, names: Sequence[str]) -> Statement:
 
 
 def _by_sources(luns: Collection[str], spare_sources: Mapping[str, tuple[str, ...]]) -> dict[tuple[str, ...], list[str]]:
-    members = defaultdict(list)
-    for lun in luns:
-        members[spare_sources.get(lun, ())].append(lun)
-    return members
+    return group_by(luns, lambda lun: spare_sources.get(lun, ()))
 
 
 def _interface_warning(exposures: Exposures, links: Sequence[Link], names: Sequence[str], spare_sources: Sequence[str]) -> Warn:

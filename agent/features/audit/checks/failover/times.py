@@ -1,6 +1,6 @@
 """The checks of how long I/O stalls when one path fails, and how long it survives the loss of all paths."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from agent.features.audit.checks.core.objects import PATH_DOWN
@@ -11,6 +11,7 @@ from agent.features.audit.model.evidence import AuditEvidence
 from apply.cells.audit.boot import UNLIMITED, BootLunFacts
 from apply.cells.audit.failover import FC, MAX_STALL_SECONDS, NVME, NVME_FC, OTHER_TRANSPORT, FailoverFacts, PathTimeouts, longest, total
 from store.codes.precautions import RECONFIGURE
+from store.grouping import group_by
 from store.shell import shell_command
 
 UNKNOWN_QUEUEING = "multipathd does not report the queueing time yet, or all paths were down"
@@ -95,7 +96,7 @@ def outage_times(evidence: AuditEvidence) -> Iterator[OutageTime]:
             if group.timeouts and all(path.transport == NVME for path in group.timeouts):
                 yield OutageTime(node, luns, _hold(group.timeouts), is_queued=_hold(group.timeouts) != 0)
         elif not evidence.reading(node, BootLunFacts).error:
-            for seconds, wwids in _by_queueing(luns, queueing.get(node, {})).items():
+            for seconds, wwids in group_by(luns, queueing.get(node, {}).get).items():
                 if seconds is not None:
                     yield OutageTime(node, wwids, total(seconds, _hold(group.timeouts)), is_queued=seconds != 0)
 
@@ -103,13 +104,6 @@ def outage_times(evidence: AuditEvidence) -> Iterator[OutageTime]:
 def _queueing(evidence: AuditEvidence) -> dict[str, dict[str, int | None]]:
     by_node = evidence.facts(BootLunFacts)
     return {node: {lun: group.queue_seconds for group in facts.groups for lun in group.luns} for node, facts in by_node.items()}
-
-
-def _by_queueing(luns: Sequence[str], queueing: Mapping[str, int | None]) -> dict[int | None, list[str]]:
-    by_seconds: dict[int | None, list[str]] = {}
-    for wwid in luns:
-        by_seconds.setdefault(queueing.get(wwid), []).append(wwid)
-    return by_seconds
 
 
 def _hold(paths: Sequence[PathTimeouts]) -> int:
@@ -129,7 +123,7 @@ def _times(item: CheckableGroup, queueing: dict[str, int | None]) -> Iterator[Re
             yield DetailNote(node, _describe_native_outage(group.timeouts), luns)
             yield Examined(node, len(luns))
         return
-    for seconds, wwids in _by_queueing(luns, queueing).items():
+    for seconds, wwids in group_by(luns, queueing.get).items():
         if seconds is None:
             yield NotChecked(node, UNKNOWN_QUEUEING, wwids, settle=steps.WITH_ALL_PATHS, cause=PATH_DOWN)
             continue
