@@ -33,12 +33,14 @@ STORED_DATA_READERS = {
 TYPOGRAPHY = {
     "agent/cli/base.py:_without_long_words": "shortens",
     "agent/cli/commands/check.py:_summary": "escapes and shortens",
-    "agent/cli/explanations/manual_pages.py:with_installed_pages": "the path of a page has the same form in any sentence",
     "agent/cli/running_demo.py:with_demo_commands": "the markup of commands",
     "agent/cli/terminal/console.py:message": "wraps",
     "agent/cli/terminal/output.py:printable": "escapes",
     "agent/cli/terminal/output.py:printable_line": "escapes",
+    "agent/features/alerts/short_message.py:neutralize": "escapes",
+    "store/codes/finding.py:reworded": "escapes braces",
     "store/wording.py": "capital letters and full stops",
+    "store/shell.py:in_sentence": "escapes",
     "store/text_decoding.py:escape_undecoded_bytes": "escapes",
     "agent/web/static/typography.js": "capital letters and full stops",
     "agent/web/static/widgets/command.js": "the markup of commands",
@@ -52,12 +54,21 @@ TYPOGRAPHY = {
     "store/codes/hints.py:marks_in": "the markup of a template",
     "store/codes/hints.py:has_fixed_place": "the markup of a template",
     "store/codes/hints.py:name_host": "the markup of a template",
-    "store/codes/hints.py:names_host": "a node has the same name in any sentence",
     "store/errors.py:append_hint": "a full stop between two hints",
     "store/errors.py:escape_unprintable": "escapes",
-    "store/errors.py:redact_tokens": "a token has the same form in any sentence",
 }
 """The files and functions that treat all wordings alike: they escape, wrap or shorten a text, or render its markup."""
+
+IDENTIFIERS = {
+    "agent/cli/explanations/manual_pages.py:with_installed_pages": "the path of a page",
+    "agent/cluster/diagnosis/file_owners.py:owner_warning": "the name of an owner, to drop a repeat",
+    "agent/cluster/diagnosis/file_owners.py:_may_edit": "a file's name or `FILE, line N`, a keyword, and the terms of that module",
+    "agent/cluster/diagnosis/grouped/text.py:_mentions_section": "the key or title of a section, to drop a repeat",
+    "apply/config/message_aliases.py:with_aliases": "a WWID and its alias",
+    "store/codes/hints.py:names_host": "the name of a node",
+    "store/errors.py:redact_tokens": "a token",
+}
+"""The functions that search a text only for an identifier, which has the same form in any sentence."""
 
 FOREIGN_WORDS = {
     "agent/cli/base.py:_usage_message": "the messages of click",
@@ -237,7 +248,7 @@ def _searched_parameters(scope: _Scope, searchers: Mapping[str, set[_Searcher]])
 
 def _is_exempt(place: str) -> bool:
     file = place.partition(":")[0]
-    names = (*STORED_DATA_READERS, *TYPOGRAPHY, *FOREIGN_WORDS)
+    names = (*STORED_DATA_READERS, *TYPOGRAPHY, *IDENTIFIERS, *FOREIGN_WORDS)
     return any(name in (place, file) or (name.endswith("/") and file.startswith(name)) for name in names)
 
 
@@ -281,7 +292,7 @@ def page_faults(sources: Mapping[str, str]) -> list[str]:
 def unused_exemptions(sources: Mapping[str, str]) -> list[str]:
     """Return a line for each exemption whose file or function does not exist."""
     faults = []
-    for name in (*STORED_DATA_READERS, *TYPOGRAPHY, *FOREIGN_WORDS):
+    for name in (*STORED_DATA_READERS, *TYPOGRAPHY, *IDENTIFIERS, *FOREIGN_WORDS):
         path, _, function = name.partition(":")
         if not any(
             file.startswith(path) and f"def {function}(" in source if function else file.startswith(path)

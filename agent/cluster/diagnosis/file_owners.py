@@ -26,6 +26,10 @@ class EditedFiles(NamedTuple):
     """A regular expression for the words with which a step or its finding refers to them, other than by their paths."""
 
 
+MANAGER_FILES, ANY_MANAGER, HOST_MANAGER = "the configuration of", "the network manager", "the host's manager"
+"""The terms by which a step names the files of a network manager. Build such a step from them, because it has no path."""
+_OF_MANAGER = f"{MANAGER_FILES} ({{}}|{ANY_MANAGER}|{HOST_MANAGER})"
+
 EDITED_FILES = (
     EditedFiles(("etc/fstab",), r"\bfstab\b"),
     EditedFiles(("etc/crypttab",), r"\bcrypttab\b"),
@@ -34,10 +38,10 @@ EDITED_FILES = (
     EditedFiles(("etc/lvm/lvm.conf", "etc/lvm/lvmlocal.conf"), r"\blvm(local)?\.conf"),
     EditedFiles(("etc/mdadm.conf", "etc/mdadm/mdadm.conf"), r"\bmdadm\.conf"),
     EditedFiles(("etc/systemd/system/*.mount", "etc/systemd/system/*.swap")),
-    EditedFiles(("etc/network/interfaces", "etc/network/interfaces.d/*"), r"configuration of (ifupdown|the \S+ manager)"),
-    EditedFiles(("etc/systemd/network/*",), r"configuration of (systemd-networkd|the \S+ manager)"),
-    EditedFiles(("etc/NetworkManager/system-connections/*",), r"configuration of (NetworkManager|the \S+ manager)"),
-    EditedFiles(("etc/netplan/*.yaml",), r"configuration of (netplan|systemd-networkd|NetworkManager|the \S+ manager)"),
+    EditedFiles(("etc/network/interfaces", "etc/network/interfaces.d/*"), _OF_MANAGER.format("ifupdown")),
+    EditedFiles(("etc/systemd/network/*",), _OF_MANAGER.format("systemd-networkd")),
+    EditedFiles(("etc/NetworkManager/system-connections/*",), _OF_MANAGER.format("NetworkManager")),
+    EditedFiles(("etc/netplan/*.yaml",), _OF_MANAGER.format("netplan|systemd-networkd|NetworkManager")),
 )
 """multipathd's files are not listed, because their place is a setting."""
 

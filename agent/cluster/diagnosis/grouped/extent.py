@@ -125,10 +125,7 @@ class ProblemExtent:
         """Return the findings as they are shown, with the names of their LUNs and nodes. Their hints still lack the problem's ID."""
         evidence = self.evidence
         if self.group.general:
-            return [
-                item.with_sentence(with_section(item.message, item.key, item.option)) if item.key or item.option else item
-                for item in findings
-            ]
+            return [_located(item) if item.key or item.option else item for item in findings]
         grouped = group_findings(findings, evidence.name_of, evidence.aliases, evidence.node_count)
         return with_path_labels(grouped, evidence.label_paths)
 
@@ -160,3 +157,7 @@ def places_of(findings: Iterable[Finding]) -> Places:
         for node in item.nodes:
             places[node] |= dict.fromkeys(item.ids)
     return {node: sorted(names) for node, names in places.items()}
+
+
+def _located(item: Finding) -> Finding:
+    return item.with_sentence(with_section(item.message, item.key, item.option, dict(item.parameters)))

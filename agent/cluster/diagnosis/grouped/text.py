@@ -1,7 +1,7 @@
 """The wording of a problem's JSON form, for the status screen and for alerts. The command line uses it, so it must be cheap to import."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from agent.cluster.diagnosis.impact.text import guest_label
@@ -63,9 +63,10 @@ def _guest_line(harm: str, guests: "Sequence[AffectedGuestJson]", count: int, ma
     return f"{'Guest' if count == 1 else 'Guests'}{harm}", ", ".join(names) + more if names else str(count)
 
 
-def with_section(message: str, key: str, option: str) -> Sentence:
+def with_section(message: str, key: str, option: str, parameters: Mapping[str, object]) -> Sentence:
     """Return the message of a problem in the configuration, with its section and option unless it already names the section."""
-    location = "" if _mentions_section(message, key) else " ".join(filter(None, (key, option)))
+    is_named = key.split("/") == ["storage", parameters.get("storage")] or _mentions_section(message, key)
+    location = "" if is_named else " ".join(filter(None, (key, option)))
     return Sentence(message, location)
 
 

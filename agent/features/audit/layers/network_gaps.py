@@ -6,6 +6,7 @@ Something else may still set it up, so each method looks for such evidence befor
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from agent.cluster.diagnosis.file_owners import ANY_MANAGER, HOST_MANAGER, MANAGER_FILES
 from agent.features.audit.layers.model import fails, not_checked, returns, unreadable
 from agent.features.audit.layers.network_links import is_bond_member, unproven
 from agent.features.audit.layers.network_managers import Claim, NetworkManagers, files_about
@@ -17,7 +18,7 @@ from apply.volumes.boot.network.plan import NetworkHost, NotSetUp, Plan
 from apply.volumes.boot.network.running import BOND, Flow, Link, stack_of
 from store.codes.audit.boot import INTERFACE_NOT_STARTED
 
-SETTLE_SCRIPT = "Move it into the configuration of the network manager"
+SETTLE_SCRIPT = f"Move it into {MANAGER_FILES} {ANY_MANAGER}"
 """Applying the files would interrupt a path, and settle nothing, because only a boot vouches for them."""
 _BY_LAST_BOOT = "it came up during the last boot, and its files have not changed since"
 _SCRIPTS = (
@@ -68,9 +69,7 @@ class VerdictsBeyondPlans:
             return renamed
         if other := self._other_origin([str(flow.source.address.ip) for flow in flows], flows):
             return not_checked("no-entry", f"no network manager starts {link.name}, but {other}", SETTLE_SCRIPT, INTERFACE_NOT_STARTED)
-        obstacle = NotSetUp(
-            "no-entry", f"no network manager starts {link.name} at boot", "Add it to the configuration of the host's manager"
-        )
+        obstacle = NotSetUp("no-entry", f"no network manager starts {link.name} at boot", f"Add it to {MANAGER_FILES} {HOST_MANAGER}")
         return fails(*_with_cause(obstacle, self._managers.started), INTERFACE_NOT_STARTED)
 
     def missing(self, obstacle: NotSetUp, value: str, flows: Sequence[Flow], claim: Claim | None) -> Verdict:

@@ -19,6 +19,7 @@ such as wicked or RHEL's network-scripts. The initramfs counts like a script.
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 
+from agent.cluster.diagnosis.file_owners import ANY_MANAGER, MANAGER_FILES
 from agent.features.audit.layers.model import combined, fails, not_checked, returns, unreadable
 from agent.features.audit.layers.network_gaps import SETTLE_SCRIPT, VerdictsBeyondPlans
 from agent.features.audit.layers.network_links import PORT_MISSING, LinkComparison, unproven
@@ -99,7 +100,7 @@ class NetworkVerdicts:
         is_named_by_udev = link.kind == HARDWARE and not claim.link.sets_name
         if is_named_by_udev and (obstacle := lost_name(self._host, link)):
             yield fails(*obstacle, INTERFACE_NOT_STARTED)
-        cure = f"Correct the configuration of {claim.plan.manager}"
+        cure = f"Correct {MANAGER_FILES} {claim.plan.manager}"
         for fault, problem, value in self._comparison.differences(link, claim, flows):
             renamed = self._gaps.pending_rename(value) if fault == PORT_MISSING else None
             yield renamed or self._gaps.missing(NotSetUp(fault, problem, cure), value, flows, claim)
@@ -146,7 +147,7 @@ class NetworkVerdicts:
         address = flow.source.address
         name = flow.source.interface
         manager = _manager_name(claim)
-        cure = f"Give {name} the address {address} in the configuration of {manager}"
+        cure = f"Give {name} the address {address} in {MANAGER_FILES} {manager}"
         if claim:
             for planned in claim.link.addresses:
                 if planned.ip == address.ip:
@@ -175,7 +176,7 @@ class NetworkVerdicts:
         if claim and flow.source.is_leased and flow.peer.version in claim.link.leases:
             return not_checked("unknown-route", f"the route {_way(route)} may have been added by hand, or by DHCP", SETTLE_SCRIPT)
         current = f"the route to {flow.peer} goes {_way(route)} now"
-        cure = f"Add the route to the configuration of {_manager_name(claim)}"
+        cure = f"Add the route to {MANAGER_FILES} {_manager_name(claim)}"
         if replacement is None:
             obstacle = NotSetUp("route-missing", f"{current}, but after a boot there would be none", cure)
         else:
@@ -185,7 +186,7 @@ class NetworkVerdicts:
 
 
 def _manager_name(claim: Claim | None) -> str:
-    return claim.plan.manager if claim else "the network manager"
+    return claim.plan.manager if claim else ANY_MANAGER
 
 
 def _way(route: Route) -> str:
