@@ -10,7 +10,7 @@ import re
 import socket
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
@@ -86,16 +86,22 @@ class AgentClient:
     """A client for the agent at one Unix socket. `timeout` limits the total duration of each request, in seconds.
 
     `on_unreplicated` is called after each write that the agent has saved while it reaches no other node. `on_change` is called after each
-    write that the agent has accepted, except for dry runs.
+    write that the agent has accepted, except for dry runs. `while_writing` surrounds each write of the configuration.
     """
 
     def __init__(
-        self, path: str, timeout: float, on_unreplicated: Callable[[], None] = lambda: None, on_change: Callable[[], None] = lambda: None
+        self,
+        path: str,
+        timeout: float,
+        on_unreplicated: Callable[[], None] = lambda: None,
+        on_change: Callable[[], None] = lambda: None,
+        while_writing: Callable[[], AbstractContextManager[None]] = nullcontext,
     ) -> None:
         self.path = path
         self.timeout = timeout
         self._on_unreplicated = on_unreplicated
         self._on_change = on_change
+        self._while_writing = while_writing
 
     def request(
         self,
@@ -120,7 +126,11 @@ class AgentClient:
         content = None
         if body is not None:
             content, headers["Content-Type"] = _encode_body(body)
-        with self._connect() as connection, self._send(connection, method, _target(path, query), headers, content) as response:
+        with (
+            nullcontext() if if_match is None else self._while_writing(),
+            self._connect() as connection,
+            self._send(connection, method, _target(path, query), headers, content) as response,
+        ):
             if _is_change(method, path, query or {}):
                 self._on_change()
             if "pathmesh-unreplicated" in response.headers:

@@ -7,7 +7,6 @@ from agent.cluster.view.reported_cells import CellsSnapshot, ReportedCells
 from agent.edits.names.checks import rename_warnings
 from agent.edits.renames import Renames, local_name_warnings, unchecked_notes, user_warnings
 from agent.edits.write_result import WriteResult
-from agent.features.audit.report.cluster import MAX_REFRESHED_MAPS
 from agent.host.new_polls import poll_all_nodes
 from agent.node import Node
 from agent.responses.writes import WriteJson
@@ -20,8 +19,6 @@ from store.document import WWID_PREFIX
 from store.health.cells import AUDIT_FACTS
 from store.threads import run_in_worker
 
-REFRESH_SECONDS = 4.0
-"""How long the response waits for the nodes to read their guests and files again."""
 NO_REPORT = "the node has no current report"
 OLD_REPORT = "the node's report can be several minutes old"
 
@@ -63,10 +60,8 @@ def _is_starting(view: ClusterView, name: str) -> bool:
 
 
 async def refresh_names(node: Node) -> Collection[str]:
-    """Ask the nodes to read their facts again unless the cluster is too large, and return those that did."""
-    if sum(len(node.view.maps(name).cells) for name in node.view.node_names()) > MAX_REFRESHED_MAPS:
-        return ()
-    return await poll_all_nodes(node.view, node.host, REFRESH_SECONDS)
+    """Ask the nodes to read their facts again, and return those that did."""
+    return await poll_all_nodes(node.view, node.host)
 
 
 def findings_for(renames: Renames, cells: ReportedCells, fresh: Collection[str], current: Collection[str]) -> list[Finding]:

@@ -13,13 +13,13 @@ from store.errors import UsageError
 
 
 async def get_audit_report(node: Node, request: Request) -> JsonResponse[AuditReportJson]:
-    """With `refresh`, all nodes first read their facts again. That is the default in a cluster of up to 2,000 maps.
+    """All nodes first read their facts again, unless `refresh` is false.
 
     The response waits for them for 10 seconds. If `refresh.waiting` names a node, pass `refresh.request` as `resume` to wait longer.
     `strict` checks this node even in maintenance, and lists the checks for its reboot that were not made. `inventory` adds the LUNs
     and the SAN.
     """
-    refresh = query_flag(request, "refresh") if "refresh" in request.query_params else None
+    refresh = "refresh" not in request.query_params or query_flag(request, "refresh")
     resume, strict, inventory = query_int(request, "resume", 0, 2**53), query_flag(request, "strict"), query_flag(request, "inventory")
     cluster = node.identity.cluster_name
     report = await audit_report_json(node.problems, node.host, cluster, refresh=refresh, resume=resume, strict=strict, inventory=inventory)

@@ -4,7 +4,8 @@ import json
 import os
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from contextlib import contextmanager
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from agent.base.shared_texts import SharedText
@@ -27,6 +28,8 @@ DEFAULT_SOCKET = "/run/pathmesh/pathmesh.sock"
 """These two repeat defaults from the settings, so that a node without a settings file does not have to import that module."""
 
 DEFAULT_TIMEOUT_SECONDS = 30.0
+SILENT_WAIT_SECONDS = 2.0
+_SLOW_WRITE = "Waiting for the check of the change. If it changes a name, all nodes first read their guests again"
 
 
 class Console:
@@ -100,7 +103,8 @@ class Console:
             from agent.cli.running_demo import DemoClient
 
             client_class = DemoClient
-        self.last_client = client_class(self._socket_path(), self.timeout or timeout, self._warn_unreplicated, self._note_change)
+        waiting = partial(self.waiting, _SLOW_WRITE)
+        self.last_client = client_class(self._socket_path(), self.timeout or timeout, self._warn_unreplicated, self._note_change, waiting)
         return self.last_client
 
     def _note_change(self) -> None:
@@ -246,6 +250,22 @@ class Console:
         """Print an informational message, unless --quiet was given."""
         if not self.quiet:
             self.message(printable_line(self.pastable(message)))
+
+    @contextmanager
+    def waiting(self, message: str) -> Iterator[None]:
+        """On a terminal, print an informational message if the block takes longer than `SILENT_WAIT_SECONDS`."""
+        if not sys.stderr.isatty():
+            yield
+            return
+        from threading import Timer
+
+        timer = Timer(SILENT_WAIT_SECONDS, self.info, [message])
+        timer.start()
+        try:
+            yield
+        finally:
+            timer.cancel()
+            timer.join()
 
     def problem(self, problem: Mapping[str, object]) -> None:
         """Print a problem from the API: severity, key, option and message, then the hint on a separate line."""

@@ -172,6 +172,6 @@ def test_every_command_finds_a_guest_that_was_just_defined(tmp_path, monkeypatch
         file.write_text(f"wwid: {B}\n\talias files\n")
         assert warnings("config", "import", file, "--dry-run")[0] == [GIVEN]
         assert warnings("config", "revert", edit, "--dry-run")[0] == [GIVEN]
-        monkeypatch.setattr("agent.reports.used_names.MAX_REFRESHED_MAPS", 0)
+        monkeypatch.setattr("agent.host.new_polls.answers_to", lambda *_: {})
         assert warnings("lun", "set", "old", "alias=files", "--dry-run")[0] == [GIVEN, UNCHECKED]
         assert warnings("lun", "add", B, "--alias", "files")[0] == [GIVEN]

@@ -2,7 +2,7 @@
 
 import os
 import sys
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -30,7 +30,7 @@ MAX_WAITS = 9
 @click.group(cls=CommandGroup, invoke_without_command=True, subcommand_metavar="[COMMAND]")
 @click.option("--local", is_flag=True, help="Check only this host. This needs no agent and no settings.")
 @click.option("--html", type=click.Path(path_type=Path), metavar="FILE", help="Also write the report as one self-contained page.")
-@click.option("--refresh/--no-refresh", default=None, help="Have all nodes read their facts again. This is the default up to 2,000 maps.")
+@click.option("--refresh/--no-refresh", default=None, help="Have all nodes read their facts again. This is the default.")
 @click.option("--strict", is_flag=True, help="Also fail if a check for a reboot of this host could not be made, even in maintenance.")
 @click.pass_context
 def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | None, strict: bool) -> None:
@@ -65,7 +65,7 @@ def audit(ctx: click.Context, local: bool, html: Path | None, refresh: bool | No
     if local:
         report = _local_report(console, strict=strict, inventory=html is not None)
     else:
-        report = _cluster_report(console, refresh, strict=strict, inventory=html is not None)
+        report = _cluster_report(console, refresh=refresh is not False, strict=strict, inventory=html is not None)
     if html is not None:
         _write_page(console, html, report)
     if console.output == "json":
@@ -104,11 +104,12 @@ def accept(console: Console, ids: tuple[str, ...], revoke: bool, write: WriteOpt
         console.info(f"dry run: would be {outcome}" if write.dry_run else outcome)
 
 
-def _cluster_report(console: Console, refresh: bool | None, *, strict: bool, inventory: bool) -> "AuditReportJson":
+def _cluster_report(console: Console, *, refresh: bool, strict: bool, inventory: bool) -> "AuditReportJson":
     """Return the report, after waiting for the nodes that are still reading their facts."""
     options = {"strict": "1" if strict else None, "inventory": "1" if inventory else None}
     try:
-        report: AuditReportJson = console.get("/v1/audit", {"refresh": None if refresh is None else str(int(refresh)), **options})
+        with console.waiting(f"Waiting for the nodes to read their facts (at most {10 * MAX_WAITS} s)") if refresh else nullcontext():
+            report: AuditReportJson = console.get("/v1/audit", {"refresh": str(int(refresh)), **options})
     except AgentUnreachable as error:
         error.hint = Advice.of(error.advice, "To check this host without an agent, run `pathmesh audit --local`")
         raise

@@ -6,7 +6,7 @@ DETAILS: Mapping[str, str] = {
     "guest-uses-name": (
         "The check covers the running and stopped guests of Proxmox VE and libvirt, on the managing nodes whose map would lose the name. "
         "A silent node does not block the change, and keeps the name itself. `lun retire --dead` and the abort of a trial are never "
-        "refused. With more than 2,000 maps in the cluster, run `pathmesh audit --refresh` after you have changed the guest."
+        "refused. The change waits up to 10 seconds for the nodes to read their guests again."
     ),
     "used-name-lost": (
         "The check covers the guests of Proxmox VE and libvirt, fstab, crypttab, the units in /etc/systemd/system and the kernel's `root=`."

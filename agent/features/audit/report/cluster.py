@@ -39,8 +39,6 @@ from store.health.matrix import Freshness
 from store.replica.clocks import Dot
 from store.threads import run_query
 
-MAX_REFRESHED_MAPS = 2000
-"""Up to this many maps in the cluster, the nodes read their facts again by default. With more, that takes seconds."""
 _LATE = caveat(
     "report-outdated",
     "the node did not read its facts again in time, so its warnings may be out of date",
@@ -65,16 +63,14 @@ class ClusterAudit(NamedTuple):
 
 
 async def audit_report_json(
-    problems: Problems, host: Host, cluster: str, *, refresh: bool | None, resume: int = 0, strict: bool = False, inventory: bool = False
+    problems: Problems, host: Host, cluster: str, *, refresh: bool, resume: int = 0, strict: bool = False, inventory: bool = False
 ) -> AuditReportJson:
-    """Return the report. With `refresh`, all nodes first read their facts again. None decides that by the size of the cluster.
+    """Return the report. With `refresh`, all nodes first read their facts again.
 
     `resume` is the number of an earlier refresh to wait for instead. With `strict`, this node is checked even in maintenance.
     """
     view = problems.view
     strict_node = view.own_name if strict else ""
-    if refresh is None:
-        refresh = strict or sum(len(view.maps(name).cells) for name in view.node_names()) <= MAX_REFRESHED_MAPS
     facts = await await_facts(view, host, resume or host.request_polls(), strict_node) if refresh or resume else None
     audit = await run_audit(view, await problems.copy(including=strict_node), facts.late if facts else (), strict_node)
     build = partial(report_json, cluster=cluster, refreshed=facts is not None, strict_node=strict_node, with_inventory=inventory)
