@@ -107,8 +107,7 @@ class Reconciler:
         self._guard = MapGuard(self._daemon, records, host.in_use, host.sizes, clock, host.node, host.stale_paths, host.activation)
         self._rename_log = RenameLog(host.on_rename)
         self._repairer = MapRepairer(self._daemon, records, host.facts, self._guard)
-        map_checks = [check for check in (host.open_paths, host.activation.proven) if check is not None]
-        missing = MissingMaps(self._daemon, self._guard, host.direct_use, map_checks, host.node)
+        missing = MissingMaps(self._daemon, self._guard, host.direct_use, [host.open_paths, host.activation.proven], host.node)
         self._prober = Prober(paths, host, daemon, self._guard, missing)
         self._steps = ReconcileSteps(
             paths, self._dropins, self._store, self._ownership, daemon, self._guard, self._prober, self._rename_log, host, clock, failpoint

@@ -31,13 +31,6 @@ class UsageCheck(Protocol):
         """Return a short description of the LUN's user on this host, or an empty string. `name` is the map's current or last name."""
 
 
-class NullUsageCheck:
-    """The usage check of a simulated host, whose maps are not block devices."""
-
-    async def reason(self, wwid: str, name: str = "") -> str:
-        return ""
-
-
 class HostUsageCheck:
     """The usage check of a real host. `root` contains /sys, /proc, /dev and /etc."""
 

@@ -19,6 +19,10 @@ from apply.host.cached_identity import CachedIdentities
 from apply.host.kernel.nvme_records import NvmeScan
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.path_facts import NoFacts
+from apply.host.udev import NoUdev
+from apply.reconcile.host import ReconcileHost
+from apply.volumes.activation.guard import ActivationGuard
+from apply.volumes.names.model import RenameVerdict
 from apply.volumes.unmounts import Unmounts
 from gossip.connection_failures import ConnectionFailures
 from gossip.events import LocalEdit
@@ -58,6 +62,56 @@ class UnknownUsage:
 
     def on_listening(self, is_listening):
         pass
+
+
+class NullUsageCheck:
+    """A `UsageCheck` that finds no user of any map."""
+
+    async def reason(self, wwid: str, name: str = "") -> str:
+        return ""
+
+
+class NullRenameCheck:
+    """A `RenameCheck` that allows every rename."""
+
+    async def verdicts(self, renames):
+        return {rename.wwid: RenameVerdict() for rename in renames}
+
+    async def users_of_paths(self, disks):
+        return {}
+
+
+class NoSizes:
+    """A `KernelSizes` that knows no device, so that the sizes from multipathd count."""
+
+    def map_sizes(self, maps):
+        return {}
+
+    def disks_except(self, devices):
+        return {}
+
+
+def make_reconcile_host(**parts):
+    """Return a host without block devices, on which no check objects."""
+
+    async def no_direct_use(devices):
+        return ""
+
+    async def no_objections(*luns):
+        return {}
+
+    stand_ins = {
+        "in_use": NullUsageCheck(),
+        "renames": NullRenameCheck(),
+        "udev": NoUdev(),
+        "facts": NoFacts(),
+        "sizes": NoSizes(),
+        "direct_use": no_direct_use,
+        "open_paths": no_objections,
+        "stale_paths": no_objections,
+        "activation": ActivationGuard(),
+    }
+    return ReconcileHost(**stand_ins | parts)
 
 
 def make_view(engine, **parts):

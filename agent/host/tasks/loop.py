@@ -97,7 +97,7 @@ class TaskLoop:
         finish_poll: Callable[[], Awaitable[None]],
         is_booting: Callable[[], bool] = lambda: False,
         perform: Perform = _perform_operation,
-        cleanup: Cleanup | None = None,
+        cleanup: Cleanup,
     ) -> None:
         """Create the loop. `open_host` is called on first use. `finish_poll()` waits for the end of a poll that is in progress."""
         self._cleanup = cleanup
@@ -236,8 +236,7 @@ class TaskLoop:
         if store.now() - self._clock_saved_at >= AGE_STEP_SECONDS:
             await store.save_clock()
             self._clock_saved_at = store.now()
-        if self._cleanup is not None:
-            await self._cleanup({task_id: store.age(task_id) for task_id in entries}, store.now())
+        await self._cleanup({task_id: store.age(task_id) for task_id in entries}, store.now())
         return wait
 
     def _expire_creations(self) -> None:

@@ -23,9 +23,9 @@ MapCheck = Callable[[Mapping[str, Collection[str]]], Awaitable[Mapping[str, Bloc
 
 
 class MissingMaps:
-    """The creator of missing maps on the host whose name is `node`. A simulated host has no `direct_use`."""
+    """The creator of missing maps on the host whose name is `node`."""
 
-    def __init__(self, daemon: DaemonControl, guard: MapGuard, direct_use: DirectUse | None, checks: Sequence[MapCheck], node: str) -> None:
+    def __init__(self, daemon: DaemonControl, guard: MapGuard, direct_use: DirectUse, checks: Sequence[MapCheck], node: str) -> None:
         self._daemon = daemon
         self._guard = guard
         self._direct_use = direct_use
@@ -61,7 +61,7 @@ class MissingMaps:
             paths = snapshot.paths.get(wwid)
             if wwid in snapshot.maps or wwid in skipped or not paths:
                 continue
-            if self._direct_use is not None and (use := await self._direct_use(paths)):
+            if use := await self._direct_use(paths):
                 skipped[wwid] = self._skipped(wwid, use, STOP_USING)
             elif wwid in stale:
                 skipped[wwid] = stale[wwid]

@@ -81,20 +81,20 @@ class LastReconfigure(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class MapGuard:
-    """The guard of one host, whose name is `node`. `clock` returns unix seconds. A simulated host has no `kernel`."""
+    """The guard of one host, whose name is `node`. `clock` returns unix seconds."""
 
     def __init__(
         self,
         daemon: DaemonControl,
         records: Records,
         in_use: UsageCheck,
-        kernel: KernelSizes | None,
+        kernel: KernelSizes,
         clock: Callable[[], float],
         node: str,
-        stale_paths: StalePathCheck | None = None,
-        activation: ActivationGuard | None = None,
+        stale_paths: StalePathCheck,
+        activation: ActivationGuard,
     ) -> None:
-        self.activation = activation or ActivationGuard()
+        self.activation = activation
         self._daemon = daemon
         self._records = records
         self._in_use = in_use
@@ -175,7 +175,7 @@ class MapGuard:
     async def snapshot(self) -> MapStates:
         """Return the present state of all maps and paths. Raises MultipathdError."""
         rounded = await self._daemon.read_map_states()
-        return rounded if self._kernel is None else await run_in_thread(_with_exact_sizes, rounded, self._kernel)
+        return await run_in_thread(_with_exact_sizes, rounded, self._kernel)
 
     async def maps_with_stale_paths(
         self, snapshot: MapStates, dead: Collection[str] = (), wanted: Collection[str] = ()
@@ -189,7 +189,7 @@ class MapGuard:
             all_paths_work = 0 < len(snapshot.paths.get(wwid, ())) <= state.active_paths
             if wwid in dead or not all_paths_work:
                 suspects.append(wwid)
-        return await self._stale_paths(suspects, dead) if suspects and self._stale_paths is not None else {}
+        return await self._stale_paths(suspects, dead) if suspects else {}
 
     async def _risks(
         self, plan: Plan, pruned: Collection[str], snapshot: MapStates, at_risk: Mapping[str, Finding]

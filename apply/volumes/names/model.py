@@ -82,13 +82,3 @@ class RenameCheck(Protocol):
 
     async def users_of_paths(self, disks: Mapping[str, Collection[str]]) -> Mapping[str, str]:
         """Return why LUNs must not get a map, which takes all links from their paths. `disks` and the result are by WWID."""
-
-
-class NullRenameCheck:
-    """The check of a host without block devices."""
-
-    async def verdicts(self, renames: Collection[Rename]) -> Mapping[str, RenameVerdict]:
-        return {rename.wwid: RenameVerdict() for rename in renames}
-
-    async def users_of_paths(self, disks: Mapping[str, Collection[str]]) -> Mapping[str, str]:
-        return {}

@@ -12,12 +12,12 @@ from apply.files.render import render_drop_ins
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.desired import DesiredState
-from apply.reconcile.host import ReconcileHost
 from apply.reconcile.reconciler import Reconciler
 from apply.volumes.activation.guard import ActivationGuard
 from apply.volumes.names.model import Blocker, RenameVerdict
 from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
+from tests.support.stand_ins import make_reconcile_host
 
 FRIENDLY_HOST = 'defaults {\n\tuser_friendly_names "yes"\n\tfind_multipaths "yes"\n}\n'
 
@@ -74,7 +74,7 @@ class OldHost(SimulatedHost):
             lambda: self.now,
             failpoint=reach or self.points.append,
             accept_renames=accept_renames,
-            host=ReconcileHost(
+            host=make_reconcile_host(
                 in_use=self,
                 renames=self,
                 open_paths=self.open_paths,

@@ -12,12 +12,12 @@ from apply.files.host_paths import HostPaths
 from apply.files.render import Rendered, render_drop_ins
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.reconcile.desired import DesiredState
-from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.reconciler import Reconciler
 from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
+from tests.support.stand_ins import make_reconcile_host
 
 A, B, C, D, E, HAND = (f"3600000000000000{n}" for n in "abcdef")
 TIMING = DaemonTiming(reconfigure=10.0, settle=5.0, poll=0.005)
@@ -83,7 +83,7 @@ class RestartableHost(SimulatedHost):
             lambda: self.now,
             failpoint=reach or self.points.append,
             accept_renames=accept_renames,
-            host=ReconcileHost(in_use=self, attached=lambda: self.attached),
+            host=make_reconcile_host(in_use=self, attached=lambda: self.attached),
         )
 
     async def converge(self, wanted: DesiredState, *, force: bool = False) -> ApplyOutcome:

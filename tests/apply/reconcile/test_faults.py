@@ -30,12 +30,12 @@ from apply.multipathd.client import (
 )
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.reconcile.desired import DesiredState
-from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
 from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
+from tests.support.stand_ins import make_reconcile_host
 
 pytestmark = pytest.mark.anyio
 
@@ -123,7 +123,7 @@ class Node:
             self.records,
             lambda: self.now,
             failpoint=reach,
-            host=ReconcileHost(in_use=self.in_use, udev=self.udev),
+            host=make_reconcile_host(in_use=self.in_use, udev=self.udev),
         )
 
     def files(self) -> list[str]:
@@ -354,7 +354,7 @@ async def test_a_line_is_guarded_by_the_name_that_its_map_last_had(node: Node) -
 
 async def test_concurrent_applies_are_serialized(node: Node) -> None:
     agent = Reconciler(
-        node.paths, DaemonControl(node.daemon, DaemonTiming(settle=2.0, poll=0.005)), node.records, lambda: 0.0, host=ReconcileHost()
+        node.paths, DaemonControl(node.daemon, DaemonTiming(settle=2.0, poll=0.005)), node.records, lambda: 0.0, host=make_reconcile_host()
     )
     first, second = await asyncio.gather(agent.converge(ONE), agent.converge(TWO))
     assert (first.state, second.state) == (ApplyState.IN_SYNC, ApplyState.IN_SYNC)

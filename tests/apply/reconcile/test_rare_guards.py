@@ -14,7 +14,6 @@ from apply.multipathd.map_states import MapState, MapStates, PathState
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, Topology
 from apply.reconcile import probes
 from apply.reconcile.attempt import Attempt
-from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal import Journal, JournalState
 from apply.reconcile.maps.missing import MissingMaps
 from apply.reconcile.maps.reconfigure_guard import MapGuard
@@ -32,6 +31,7 @@ from store.errors import MonitorModeError, UnavailableError
 from store.kv import MemoryRecords
 from tests.apply.reconcile.planning import answered, observed, planned
 from tests.apply.reconcile.restartable_host import A, B, desired
+from tests.support.stand_ins import make_reconcile_host
 
 pytestmark = pytest.mark.anyio
 
@@ -82,7 +82,8 @@ def steps_with(**parts):
 
 
 def map_guard(daemon, stale_paths=None):
-    return MapGuard(daemon, MemoryRecords(), None, None, lambda: 0.0, "n1", stale_paths)
+    host = make_reconcile_host()
+    return MapGuard(daemon, MemoryRecords(), None, host.sizes, lambda: 0.0, "n1", stale_paths or host.stale_paths, host.activation)
 
 
 @pytest.fixture
@@ -94,7 +95,7 @@ def paths(tmp_path):
 
 
 async def test_the_reconciler_of_a_read_only_host_does_not_begin(paths, tmp_path):
-    host = ReconcileHost(in_use=None, read_only=True)
+    host = make_reconcile_host(in_use=None, read_only=True)
     reconciler = Reconciler(paths, DaemonControl(None, DaemonTiming()), MemoryRecords(), host=host)
     for write in (reconciler.recover, lambda: reconciler.converge(desired(DATA))):
         with pytest.raises(MonitorModeError):
@@ -206,7 +207,7 @@ async def test_a_missing_map_is_created_only_on_paths_that_still_lead_to_its_lun
         return stale
 
     daemon = ScriptedDaemon(snapshot({}), states)
-    result = await MissingMaps(daemon, map_guard(daemon, stale_paths), None, (), "n1").create([A])
+    result = await MissingMaps(daemon, map_guard(daemon, stale_paths), make_reconcile_host().direct_use, (), "n1").create([A])
     assert (daemon.added, result) == (added, (bool(added), stale))
 
 

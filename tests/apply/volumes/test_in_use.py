@@ -11,7 +11,7 @@ from apply.host.child_process import ChildProcess
 from apply.host.run_command import HostProgramRunner
 from apply.tasks.inspection.stack import StackUsageCheck
 from apply.volumes import in_use as inuse
-from apply.volumes.in_use import HostUsageCheck, NullUsageCheck, UsageCheck
+from apply.volumes.in_use import HostUsageCheck, UsageCheck
 from scripts.cluster.patience import patient
 
 pytestmark = pytest.mark.anyio
@@ -51,7 +51,6 @@ async def test_an_idle_map_and_an_absent_one(root: Path) -> None:
     (root / "etc/fstab").write_text("# /dev/mapper/pool /x\nUUID=other / ext4 defaults 0 1\nproc /proc proc\n")
     assert await HostUsageCheck(root, idle).reason(W) == ""
     assert await HostUsageCheck(root, HostProgramRunner("/nonexistent")).reason("369") == ""
-    assert await NullUsageCheck().reason(W) == ""
 
 
 async def test_holders(root: Path) -> None:

@@ -64,6 +64,7 @@ class TaskAgent:
             ),
             "open_host": lambda: SimpleNamespace(inspect=self.inspect),
             "finish_poll": lambda: asyncio.sleep(0),
+            "cleanup": lambda ages, now: asyncio.sleep(0),
         }
         self.tasks = TaskLoop(
             self.state,

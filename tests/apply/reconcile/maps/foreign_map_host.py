@@ -12,10 +12,10 @@ from apply.files.host_paths import HostPaths
 from apply.files.render import render_drop_ins
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.reconcile.desired import DesiredState
-from apply.reconcile.host import ReconcileHost
 from apply.reconcile.reconciler import Reconciler
 from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
+from tests.support.stand_ins import make_reconcile_host
 
 DATA, OTHER, FOREIGN = (f"3600000000000000{n}" for n in "abc")
 DEVICES = {DATA: ("sdaa", "sdab"), OTHER: ("sdba", "sdbb"), FOREIGN: ("sdca", "sdcb")}
@@ -71,7 +71,7 @@ class ForeignMapHost(SimulatedHost):
             self.records,
             lambda: self.now,
             failpoint=reach,
-            host=ReconcileHost(in_use=self, node="n1", **self.extras),
+            host=make_reconcile_host(in_use=self, node="n1", **self.extras),
         )
 
     async def apply(self, *luns: Lun, now: bool = False, force: bool = False, overrides: str = "") -> ApplyOutcome:

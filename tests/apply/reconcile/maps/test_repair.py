@@ -15,7 +15,6 @@ from apply.files.render import render_drop_ins
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.reconcile.desired import DesiredState
-from apply.reconcile.host import ReconcileHost
 from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
@@ -24,6 +23,7 @@ from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
 from tests.apply.volumes.activation.peers import DANGER, guard_for
+from tests.support.stand_ins import make_reconcile_host
 
 pytestmark = pytest.mark.anyio
 
@@ -72,7 +72,7 @@ class Host:
             DaemonControl(self, DaemonTiming(5.0, 0.3, 0.005)),
             self.records,
             lambda: 1e6,
-            host=ReconcileHost(in_use=self, activation=self.activation),
+            host=make_reconcile_host(in_use=self, activation=self.activation),
         )
         return await self.agent.converge(
             DesiredState(str((luns, defaults)), rendered, model.enabled_wwids, True, empty=model.empty), force=force

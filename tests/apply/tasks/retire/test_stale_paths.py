@@ -11,7 +11,6 @@ from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
 from apply.host.scsi.kernel import KernelScsiDevices
 from apply.multipathd.control import DaemonControl
-from apply.reconcile.host import ReconcileHost
 from apply.reconcile.reconciler import Reconciler
 from apply.tasks.inspection.stack import StackUsageCheck
 from apply.tasks.retire.stale_paths import stale_path_errors
@@ -20,6 +19,7 @@ from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
 from tests.apply.reconcile.maps.foreign_map_host import TIMING, desired
 from tests.apply.tasks.retire.simulated_node import BYSTANDER, SUCCESSOR, WWID, Node
+from tests.support.stand_ins import make_reconcile_host
 
 pytestmark = pytest.mark.anyio
 
@@ -37,7 +37,7 @@ class ApplyingNode(Node):
             DaemonControl(self.client, TIMING),
             self.records,
             failpoint=lambda point: self.hooks.pop(point, lambda: None)(),
-            host=ReconcileHost(stale_paths=partial(stale_path_errors, self.access, StackUsageCheck(self.tree))),
+            host=make_reconcile_host(stale_paths=partial(stale_path_errors, self.access, StackUsageCheck(self.tree))),
         )
         return await reconciler.converge(replace(desired(Lun(BYSTANDER, "edited"), *luns), **fields))
 
