@@ -33,9 +33,9 @@ class Command(NamedTuple):
 
     @property
     def placeholders(self) -> list[str]:
-        """The arguments, or the values after their "=", that the reader has to replace."""
+        """The arguments, or the values after their "=", or parts of these as in STORAGE:WWID, that the reader has to replace."""
         values = (argument.rpartition("=")[2] for argument in self.arguments)
-        return [value for value in values if value in OPEN_VALUES]
+        return [part for value in values for part in re.split("[:,@]", value) if part in OPEN_VALUES]
 
 
 def pathmesh_commands(template: str) -> list[Command]:

@@ -10,6 +10,7 @@ from store.codes.advice import Advice, Role, Step, steps_json
 from store.codes.hints import fill_placeholders
 from store.codes.table import CODE_TABLE
 from tests.agent.pasting import parse
+from tests.browser.configuration_panel import STALE, sections
 from tests.browser.problems import problem, show_problems
 
 OFFERS = """async (hints) => {
@@ -44,7 +45,7 @@ def test_which_steps_of_all_codes_get_a_button(cluster: Cluster, visit: Any) -> 
         assert set(options) <= {option for parameter in command.params for option in parameter.opts} - OVERRIDES, name
 
     templates = list({step: None for entry in CODE_TABLE.values() for step in entry.advice.steps})
-    assert {offer[0] for offers in offered(page, templates) for offer in offers} == {"lun rescan"}, "the others have placeholders"
+    assert {offer[0] for offers in offered(page, templates) for offer in offers} == {"defaults set", "lun rescan"}
     filled = [step._replace(template=fill_placeholders(step.template, VALUES)) for step in templates]
     names = set()
     for step, offers in zip(filled, offered(page, filled), strict=True):
@@ -71,6 +72,10 @@ def test_which_steps_of_all_codes_get_a_button(cluster: Cluster, visit: Any) -> 
         "lun resize vm-01 --ignore-node n2",
         "lun resize vm-01 vm-02",
         "lun rescan --node",
+        "lun set vm-01",
+        "lun set vm-01 alias=NAME",
+        "lun set vm-01 alias=",
+        "storage set vg base=STORAGE:WWID",
         "lun accept vm-01",
         "accept 0a --reason 'by design'",
         "accept 0a --revoke",
@@ -85,6 +90,25 @@ def test_which_steps_of_all_codes_get_a_button(cluster: Cluster, visit: Any) -> 
         [["lun resize", "vm-01"]],
         [],
     ]
+
+
+def test_a_step_writes_only_the_change_that_was_shown(cluster: Cluster, visit: Any, axe: Any) -> None:
+    n1 = cluster.nodes[0]
+    lun = next(row for row in n1.get("/v1/matrix?brief=true")["resources"] if row.get("alias"))
+    page = visit(n1, "#/overview", loses=True, allowed=(STALE,)).page
+    show_problems(page, [with_advice(1, f"If it has one path by design, run `pathmesh lun set {lun['alias']} min-paths=1`")])
+    page.get_by_role("button", name="Set min-paths=1 …").click()
+    dialog = page.get_by_role("dialog")
+    expect(dialog).to_contain_text("min-paths 1")
+    axe(page, "change of a step")
+    other = n1.ask("PATCH", f"/v1/config/wwids/{lun['id']}", {"set": {"comment": "x"}}, if_match=n1.ask("GET", "/v1/config").digest)
+    assert other.status == 200
+    dialog.get_by_role("button", name="Save").click()
+    expect(dialog).to_contain_text("The configuration has changed")
+    assert "min-paths" not in sections(n1)[lun["id"]]
+    dialog.get_by_role("button", name="Save").click()
+    page.wait_for_url("**/#/history?edit=*")
+    assert sections(n1)[lun["id"]].items() >= {"min-paths": "1", "comment": "x"}.items()
 
 
 def test_a_button_opens_its_dialog_filled_in(cluster: Cluster, visit: Any, accessible: Any, axe: Any) -> None:

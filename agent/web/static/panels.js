@@ -23,6 +23,8 @@ export const DEFAULT_PANEL = Object.keys(PANELS)[0];
 const STYLED_PANELS = [DEFAULT_PANEL, "multipath"];
 /** Stylesheets that these panels do not need and must not wait for. */
 const LAZY_STYLES = ["audit.css", "configuration.css", "guests.css", "lists.css", "history.css", "incidents.css", "nodes.css", "san.css", "tasks.css"];
+/** The dialogs of steps that no panel imports. */
+const STEP_DIALOGS = [() => import("./problems/accept.js"), () => import("./steps/change_dialog.js")];
 const POLL_MS = 100;
 const MAX_POLLS = 50;
 
@@ -83,6 +85,6 @@ export async function preload() {
     if (!loaders.busy) break; // visible data has priority
   }
   if (!document.hidden) await new Promise(afterPaint);
-  for (const load of [cardsModule, detailModule, () => import("./problems/accept.js")]) await load().catch(() => {});
+  for (const load of [cardsModule, detailModule, ...STEP_DIALOGS]) await load().catch(() => {});
   for (const name of Object.keys(PANELS)) await panelModule(name).catch(() => {}); // a failure is reported when the panel is opened
 }

@@ -33,6 +33,7 @@ OWN_LABELS = {
     "configuration.maps-released": "a heading",
     "audit.help": "the question below the title of a panel",
     "san.stop.yes": "the heading of an answer, which only resembles the summary of its route",
+    "san.stop.would-lose": "the heading of a list, with its number",
     "conflicts.trial": "explains the page's buttons",
     "conflicts.trials-ended": "explains the page's buttons",
     "tasks.resize.what": "explains a dialog before the agent is asked",

@@ -69,6 +69,10 @@ def test_the_text_of_a_user_is_at_most_an_argument(text):
     assert commands or "`" in text or "\n" in text
 
 
+def test_a_part_of_a_value_can_be_a_placeholder():
+    assert Command("storage set", ("vg", "base=STORAGE:WWID", "portals=[::1]:4420")).placeholders == ["STORAGE", "WWID"]
+
+
 def test_a_quoted_hint_has_no_commands():
     assert Step("Run `pathmesh lun retire a --dead`", Role.QUOTED).commands == []
 

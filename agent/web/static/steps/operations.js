@@ -30,6 +30,24 @@ async function lunOf(word) {
   return { id, name: alias || id };
 }
 
+/** Confirm a change of the configuration, and show its rollout. */
+async function change(app, method, path, body) {
+  const { changeDialog } = await import("./change_dialog.js");
+  const edit = await changeDialog(method, path, body);
+  if (edit !== null) app.go("history", { edit });
+}
+
+/** Return the row of a command that has `names` positional arguments, followed by OPTION=VALUE. `pathOf(...names)` is their route. */
+function settingRow(names, pathOf) {
+  const settingsOf = (words) => words.slice(names).map((word) => /^([^=]+)=(.+)$/s.exec(word)?.slice(1));
+  return {
+    options: {},
+    fits: (words) => words.length > names && settingsOf(words).every(Boolean),
+    label: (words) => t("step.set", { settings: words.slice(names).join(", ") }),
+    open: (app, words) => change(app, "PATCH", pathOf(...words), { set: Object.fromEntries(settingsOf(words)) }),
+  };
+}
+
 export const OPERATIONS = {
   accept: {
     options: { "--reason": VALUES },
@@ -50,6 +68,7 @@ export const OPERATIONS = {
       if (reverting !== null) app.go("history", { edit: reverting });
     },
   },
+  "defaults set": settingRow(0, () => "/v1/config/defaults"),
   "lun accept": {
     options: { "--node": VALUES },
     fits: (words, options) => isOne(words) && "--node" in options,
@@ -58,6 +77,12 @@ export const OPERATIONS = {
       const [{ acceptPaths }, lun] = await Promise.all([import("../multipath/accept_dialog.js"), lunOf(word)]);
       if (await acceptPaths(lun, options["--node"])) app.notice(t("multipath.accepted", lun));
     },
+  },
+  "lun add": {
+    options: {},
+    fits: isOne,
+    label: () => t("step.add-lun"),
+    open: (app, [wwid]) => change(app, "POST", "/v1/config/wwids", { wwid }),
   },
   "lun rescan": {
     options: { "--node": VALUES },
@@ -88,6 +113,7 @@ export const OPERATIONS = {
       showTask(app, await retireDialog(lun));
     },
   },
+  "lun set": settingRow(1, (lun) => `/v1/config/wwids/${segment(lun)}`),
   "san maintenance": {
     options: {},
     nests: true,
@@ -98,6 +124,7 @@ export const OPERATIONS = {
       if (await confirmEnd(part)) app.notice(t("nodes.maintenance.ended", { node: part }));
     },
   },
+  "storage set": settingRow(1, (id) => `/v1/config/storages/${segment(id)}`),
   "task cancel": {
     options: {},
     nests: true,

@@ -66,6 +66,8 @@ export default {
   "accept.done": "The problem was accepted.",
   "step.revert": "Revert {edit} …",
   "step.rescan": "Scan on {nodes} …",
+  "step.set": "Set {settings} …",
+  "step.add-lun": "Add the LUN …",
   "step.end-maintenance": "End the maintenance of {part} …",
 
   // -- verdict
