@@ -24,6 +24,9 @@ LIMITS: dict[str, Limit] = {
     "import_lines": Limit(
         131_072, "lines", "an imported file (enough for the maximum number of LUNs with every option set)", "the import is rejected"
     ),
+    "import_line_chars": Limit(
+        256 * KIB, "characters", "one line of an imported file, except JSON (enough for the longest value)", "the import is rejected"
+    ),
     "import_columns": Limit(256, "columns", "an imported table of LUNs (reports of arrays have a few dozen)", "the import is rejected"),
     "nesting_depth": Limit(16, "levels", "nesting in a multipath.conf or a TOML file (valid files have few)", "the file is rejected"),
     "settings_file_bytes": Limit(

@@ -30,6 +30,7 @@ USER_LIMITS: Mapping[str, tuple[str, ...]] = {
     ),
     "Files and overrides": (
         "import_lines",
+        "import_line_chars",
         "import_columns",
         "nesting_depth",
         "settings_file_bytes",

@@ -14,7 +14,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from apply.config.importing.table_rows import SAMPLE_ROWS, SPACE, Row, split_rows
+from apply.config.importing.table_rows import SAMPLE_ROWS, SPACE, Row, sample_of, split_rows
 
 _TITLES = ("id", "name", "io_group_id", "io_group_name", "status", "mdisk_grp_id")
 _STATUSES = frozenset({"online", "offline", "degraded", "deleting"})
@@ -37,7 +37,7 @@ class Volume(NamedTuple):
 
 def is_lsvdisk(text: str) -> bool:
     """Return whether a text begins with the output of `lsvdisk`. A table with added aliases is an ordinary table."""
-    lines = text.split("\n", SAMPLE_ROWS)[:SAMPLE_ROWS]
+    lines = sample_of(text.split("\n", SAMPLE_ROWS)[:SAMPLE_ROWS])
     rows = [_cells(line) for line in lines]
     if headers := [cells for cells in rows if _is_header(cells)]:
         return not any("alias" in title.lower() for title in headers[0])

@@ -14,7 +14,7 @@ from apply.config.importing.multipath_conf import Importer, is_multipath_conf, p
 from apply.config.importing.own_format import ImportedSections, read_json, read_section_config
 from apply.config.importing.proxmox import read_proxmox
 from apply.config.importing.proxmox_luns import read_proxmox_luns
-from apply.config.importing.table_rows import find_separator
+from apply.config.importing.table_rows import find_separator, sample_of
 from apply.config.importing.volume_lists import find_volume_list
 from apply.options.lookup import STORAGE_TYPES, storage_scope
 from apply.options.normalize import normalize_option_name
@@ -78,7 +78,7 @@ def detect_file_format(text: str) -> FileFormat | None:
     content = [line for line in rows if line.strip() and not line.lstrip().startswith("#")]
     if any(_WWIDS_LINE.fullmatch(line) for line in rows) and all(_WWIDS_LINE.fullmatch(line) for line in content):
         return FileFormat.WWIDS
-    if is_multipath_conf(text):
+    if is_multipath_conf("\n".join(sample_of(content))):
         top = list(read_conf(text).sections())
         known_count = sum(section.keyword in _TOP_LEVEL_SECTIONS for section in top)
         return FileFormat.MULTIPATH_CONF if 2 * known_count >= len(top) and known_count else None  # lvm.conf has `devices`, too
@@ -181,6 +181,16 @@ def check_size(text: str) -> None:
         raise UsageError(
             message, code="file-too-long", hint="Remove the lines that are unrelated to multipath, or import the file in parts"
         )
+    if not _JSON.match(text):  # a program writes JSON as one line
+        _check_line_lengths(text)
+
+
+def _check_line_lengths(text: str) -> None:
+    max_chars = limit("import_line_chars")
+    for number, line in enumerate(text.split("\n"), start=1):
+        if len(line) > max_chars:
+            issue = BadLine(number, f"the line has {len(line):,} characters, but the limit is {max_chars:,}")
+            raise InvalidText([issue], code="file-too-long", hint="Check that this is the right file, and that it has kept its line ends")
 
 
 def check_sections(text: str) -> None:

@@ -2,7 +2,7 @@
 
 import csv
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple
 
@@ -13,6 +13,8 @@ GAP, SPACE = "  ", " "
 SEPARATORS = ("\t", ";", ",", "|", GAP, SPACE)
 SAMPLE_ROWS = 100
 """The number of rows from which the format and the separator are detected."""
+SAMPLE_CHARS = 128 * 1024
+"""The most text from which they are detected. It is split once for each separator, which takes seconds for a few megabytes."""
 _GAP = re.compile(r"\s{2,}|\t")
 _WORD = re.compile(r"[0-9.,]+ [kmgtp]i?b?(?!\S)|\S+", re.IGNORECASE)
 """A word, or a size with its unit."""
@@ -41,12 +43,23 @@ class Row(NamedTuple):
         return self.cells[column] if column < len(self.cells) else ""
 
 
+def sample_of(lines: Iterable[str]) -> list[str]:
+    """Return the first lines, cut off after `SAMPLE_CHARS` characters."""
+    sample, room = [], SAMPLE_CHARS
+    for line in lines:
+        sample.append(line[:room])
+        room -= len(line) + 1
+        if room <= 0:
+            break
+    return sample
+
+
 def find_separator(text: str) -> str | None:
     """Return the separator of a table of LUNs, or None if the text is not such a table.
 
     Any title may precede the table. From the first WWID on, at least half of the rows must have one.
     """
-    lines = text.split("\n")
+    lines = sample_of(line for line in text.split("\n") if line.strip() and not line.lstrip().startswith("#"))
     best, best_score = None, (0, 0)
     for separator in SEPARATORS:
         rows = list(islice((row for row in split_rows(lines, separator) if not row.is_comment), SAMPLE_ROWS))

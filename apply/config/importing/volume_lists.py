@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from apply.config.importing.table_columns import has_other_wwid_column, is_blank, is_quantity, serial_column, titled_name_column
-from apply.config.importing.table_rows import GAP, SAMPLE_ROWS, SEPARATORS, SPACE, Row, split_rows
+from apply.config.importing.table_rows import GAP, SAMPLE_ROWS, SEPARATORS, SPACE, Row, sample_of, split_rows
 from apply.syntax.storage_cfg import lun_link, namespace_in_base
 from store.grouping import group_by
 
@@ -53,7 +53,7 @@ class SerialIndex:
 def find_volume_list(text: str) -> VolumeList | None:
     """Return the volumes, or None if the text is not such a list."""
     lines = text.split("\n")
-    sample = lines[:SAMPLE_ROWS]
+    sample = sample_of(lines[:SAMPLE_ROWS])
     if _pvesm_list(sample).volumes:
         return _pvesm_list(lines)
     best, best_score = None, (0, 0)

@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from apply.config.host_facts import NO_HOST_FACTS, HostFacts, NoHostFacts, ReportedLun
 from apply.config.importing.own_format import ImportedSections
 from apply.config.importing.read_file import FileFormat, check_size, detect_file_format, read_import_file
+from apply.config.importing.table_rows import SAMPLE_CHARS
 from apply.config.model import build_model
 from store.codes.finding import Finding
 from store.document import Document, Options, config_keys
@@ -289,3 +290,32 @@ def test_a_file_of_endless_lines_is_refused() -> None:
     with pytest.raises(UsageError, match="131,073 lines") as caught:
         check_size("#\n" * (limit("import_lines") + 1))
     assert caught.value.code == "file-too-long"
+
+
+def test_an_endless_line_is_refused_with_its_place_also_inside_json() -> None:
+    text = "# a comment\n" + "a " * 1_500_000
+    refusal = r"^line 2: the line has 3,000,000 characters, but the limit is 262,144"
+    with pytest.raises(UsageError, match=refusal) as caught:
+        check_size(text)
+    assert caught.value.code == "file-too-long"
+    check_size(wrapped := json.dumps({"text": text}))
+    with pytest.raises(UsageError, match=refusal):
+        read_import_file(FileFormat.JSON, wrapped)
+
+
+def test_the_longest_value_fits_into_a_line() -> None:
+    check_size(format_document({f"wwid/{A}": {"comment": ":" * limit("value_bytes")}}))
+
+
+@pytest.mark.parametrize("words", [12, 15_000, 1_500_000])
+def test_the_format_is_detected_from_a_bounded_sample(monkeypatch: pytest.MonkeyPatch, words: int) -> None:
+    sizes: list[int] = []
+    monkeypatch.setattr("apply.config.importing.table_rows._split", lambda lines, _: sizes.append(sum(map(len, lines))) or ())
+    monkeypatch.setattr("apply.config.importing.read_file.is_multipath_conf", lambda text: sizes.append(len(text)))
+    assert detect_file_format(("1 " * words + "\n") * (1_500_000 // words)) is None
+    assert max(sizes) <= SAMPLE_CHARS
+
+
+@pytest.mark.parametrize(("content", "kind"), [(f"{A};mail\n", FileFormat.LUN_TABLE), ("defaults {\n}\n", FileFormat.MULTIPATH_CONF)])
+def test_comments_do_not_use_up_the_sample(content: str, kind: FileFormat) -> None:
+    assert detect_file_format(f"# {B};old\n" * 5000 + content) is kind
