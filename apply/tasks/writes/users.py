@@ -68,8 +68,8 @@ def check_users(
         for node in nodes:
             if descriptions := users[node].guests if by_guest else users[node].others:
                 # Every node of Proxmox VE reads the configurations of all guests, so the reporting node need not have the guest.
-                of_guests = {f"{LISTED_IN}{entry}": owner for entry, owner in users[node].guest_nodes.items()}
-                owners = {text: of_guests.get(text, node) for text in descriptions}
+                entries = users[node].guest_nodes.items()
+                owners = {text: next((owner for entry, owner in entries if text.endswith(entry)), node) for text in descriptions}
                 owner = owners[descriptions[0]]
                 of_owner = [text for text in descriptions if owners[text] == owner]
                 raise _in_use(lun, owner, of_owner, is_local=owner == writer, by_guest=by_guest)
