@@ -17,11 +17,19 @@ from scripts.revisions import CHECKOUT, PACKAGES
 
 _OF_OTHER_PROGRAMS = ("apply/simulated/", "agent/demo/", "store/database/", "store/migrations/")
 """These folders have the words of multipathd, of the simulated SAN, and SQL."""
+_IN_IDS = (
+    "apply/config/checks/missed_luns.py",
+    "apply/files/audit/ignored_lines.py",
+    "apply/files/audit/unused_settings.py",
+    "apply/syntax/keywords.py",
+    "apply/syntax/reader.py",
+)
+"""The descriptions of faults in a multipath file are the keys of stored acceptances, so `test_fault_keys.py` forbids rewording them."""
 _ENGLISH = re.compile(
     r"(?<![\w`<|=-])(?:the|an?|is|are|was|has|have|no|not|cannot|of|to|on|with|its|it|and|or|for|from|does|run)(?![\w`>|=-])", re.IGNORECASE
 )
-_NO_MESSAGE = re.compile(r"\n|\b(?:SELECT|CREATE|INSERT|UPDATE|DELETE)\b|^No such file|^for \w+ in .*; do ")
-"""The content of a file, SQL, the C library's words, and a loop of the shell."""
+_NO_MESSAGE = re.compile(r"\n|\b(?:SELECT|CREATE|INSERT|UPDATE|DELETE|REPLACE|AND)\b|^No such file|^for \w+ in .*; do |^import \w+, ")
+"""The content of a file, SQL, the C library's words, and programs for a shell or Python."""
 _PART = re.compile(r"(`)|\{[^{}\s]*\}|<\w+:|(?<![^\s(\"':])([A-Za-z][a-z]+)(?=[.,:;?)>\"']*(?:\s|$))")
 """Group 1 begins or ends a command, and group 2 is a plain word. The other alternatives skip a template's field, and the kind of a mark."""
 _SEARCHES = {"compile", "search", "match", "fullmatch", "sub", "findall", "finditer", "startswith", "endswith", "partition", "split"}
@@ -29,7 +37,7 @@ _LETTER_OR_COMMAND = re.compile(r"(`[^`\n]*`)|[A-Za-z]")
 
 
 class _Rewording(ast.NodeTransformer):
-    """The change of one module. Docstrings stay, and so do patterns, which are meant for the output of other programs."""
+    """The change of one module. Docstrings stay, and so do keys, which are identifiers, and the patterns for other programs' output."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -41,6 +49,12 @@ class _Rewording(ast.NodeTransformer):
     def visit_Call(self, node: ast.Call) -> ast.AST:
         is_search = isinstance(node.func, ast.Attribute) and node.func.attr in _SEARCHES
         return node if is_search else self.generic_visit(node)
+
+    def visit_keyword(self, node: ast.keyword) -> ast.AST:
+        return node if node.arg == "key" else self.generic_visit(node)
+
+    def visit_Assign(self, node: ast.Assign) -> ast.AST:
+        return node if ast.unparse(node.targets[0]) == "key" else self.generic_visit(node)
 
     def visit_Compare(self, node: ast.Compare) -> ast.AST:
         return node
@@ -90,7 +104,7 @@ def write_reworded_copy(tree: Path) -> None:
         shutil.copytree(CHECKOUT / folder, tree / folder, ignore=shutil.ignore_patterns("__pycache__"))
     for file in (file for package in PACKAGES for file in (tree / package).rglob("*.py")):
         name = str(file.relative_to(tree))
-        if not name.startswith(_OF_OTHER_PROGRAMS):
+        if not name.startswith((*_OF_OTHER_PROGRAMS, *_IN_IDS)):
             file.write_text(reworded(file.read_text(), name))
 
 

@@ -9,7 +9,10 @@ from store.health.detail import Detail
 
 
 class FileFault(Detail, frozen=True):
-    """One fault. `key` identifies it without a line number, so that an acceptance survives other changes of the file."""
+    """One fault. `key` identifies it without a line number, so that an acceptance survives other changes of the file.
+
+    Acceptances store the key, which has the fault's description. To show other words, change only `evidence`.
+    """
 
     key: str = ""
     evidence: str = ""

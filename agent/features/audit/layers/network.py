@@ -139,8 +139,8 @@ class _Reading:
         is_lost = address.verdict.result == DOES_NOT_RETURN and address.verdict.faults != OTHER_PREFIX
         if is_lost or (address.verdict.result != RETURNS and flow.is_direct):
             return address
-        name = f"from {name} to {flow.peer}"
-        return self._layers.setdefault((Kind.ROUTE, name), Layer(Kind.ROUTE, name, self._verdicts.route(flow), [address, *others]))
+        key = f"from {name} to {flow.peer}"  # acceptances store it
+        return self._layers.setdefault((Kind.ROUTE, key), Layer(Kind.ROUTE, key, self._verdicts.route(flow), [address, *others]))
 
     def _address_verdict(self, flow: Flow) -> Verdict:
         """Return the verdict on the source of a flow. Its manager may have failed over another interface."""

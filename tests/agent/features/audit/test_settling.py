@@ -8,10 +8,11 @@ import pytest
 from agent.cli.commands.audit.page import report_page
 from agent.cli.commands.audit.text import records
 from agent.cluster.san.gaps import ReportGap
-from agent.features.audit.checks.core.reported_doubts import step_for_doubt
+from agent.features.audit.checks.core.reported_doubts import _STEPS
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked
 from apply.cells.audit.mounts import STARTING
+from apply.volumes.usable.file_systems import NO_SIGNAL
 from tests.agent.features.audit.reports import BY_CODE, DOUBT, giving, host, report_of, screen
 
 AUDIT = Path(__file__).parents[4] / "agent/features/audit"
@@ -41,10 +42,11 @@ def test_every_form_has_the_step(gap, step):
 
 
 def test_the_reasons_that_released_nodes_report_keep_their_steps():
-    """These sentences are values on the wire. To reword one, keep the old one in the table of steps too."""
+    """These sentences are values on the wire. Checks compare them with constants, so a constant must never be reworded."""
     released = Path(__file__).with_name("released_reasons.txt").read_text().splitlines()
     assert len(released) > 20
-    assert [reason for reason in released if not step_for_doubt(reason, default="")] == []
+    assert set(released) == _STEPS.keys()
+    assert NO_SIGNAL == "does not show whether it has stopped"
 
 
 def test_a_node_that_is_not_checked_as_a_whole_has_the_step_for_its_state():
