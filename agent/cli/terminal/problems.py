@@ -44,5 +44,6 @@ def _merge(group: Sequence[ProblemJson]) -> ProblemJson:
 def problem_text(problem: ProblemJson) -> tuple[str, str]:
     """Return `: location: message` and the hint of a problem, each as one line. A location that the message names is omitted."""
     message = str(problem.get("message") or problem.get("code") or "")
-    located = with_section(message, str(problem.get("key") or ""), str(problem.get("option") or ""), problem.get("parameters", {}))
+    parameters = values if isinstance(values := problem.get("parameters"), dict) else {}
+    located = with_section(message, str(problem.get("key") or ""), str(problem.get("option") or ""), parameters)
     return printable_line(f": {located.text}"), printable_line(str(problem.get("hint") or ""))
