@@ -1,5 +1,7 @@
 """The way to a panel through the page's tabs."""
 
+from pathlib import Path
+
 from playwright.sync_api import Page
 
 TAB_OF = {"events": "incidents", "conflicts": "history", "tasks": "history"}
@@ -11,3 +13,8 @@ def open_panel(page: Page, panel: str) -> None:
     page.locator(f"#nav a[href^='#/{TAB_OF.get(panel, panel)}']").click()
     if panel in TAB_OF:
         page.locator(f"#subnav a[href='#/{panel}']").click()
+
+
+def start_tour(page: Page) -> None:
+    """Give the page `window.tour`, which visits all its panels and dialogs (see `tour.js`)."""
+    page.evaluate(Path(__file__).with_name("tour.js").read_text())

@@ -262,6 +262,7 @@ def test_the_preview_shows_the_files_of_every_node_and_writes_nothing(nodes: lis
     expect(shown.get_by_role("heading", level=3)).to_contain_text("n1, n2, n3")
     expect(shown.locator("ins", has_text='polling_interval "6"')).to_be_visible()
     expect(page.locator(".previewed").first).to_contain_text("To be removed from the allow-list")
+    expect(page.locator(".previewed .plain-list li").first).to_have_text(f"vmpool-b {LUN_B}")
     expect(page.locator(".previewed").last).to_contain_text("This host is up to date.")
     accessible(page)
     assert nodes[0].ask("GET", "/v1/config").digest == before

@@ -229,6 +229,7 @@ EXPECTED_TEXTS = {
     "path-lost": "LUN vmpool-b on n2 lost 7 paths: a, b, c, d and 3 more",
     "flapping": "vmpool-a on n2 is flapping",
     "settled": "9 resources on n2 stopped flapping: vmpool-a, vmpool-b and 7 more",
+    "direct-use": "n2 uses vmpool-b through one path without a map",
     "apply": "Configuration on n2: still in sync (x)",
     "task-created": "n1 requested “Resize vmpool-a”: why",
     "task-step": "Resize vmpool-a on n2: waiting (a path is down)",

@@ -1,14 +1,14 @@
 """Old data never looks current, on any panel or in any dialog."""
 
-from pathlib import Path
 from typing import Any
 
 import pytest
 from playwright.sync_api import Page, expect
 
+from scripts.cluster.nodes import wait_for
 from scripts.cluster.patience import patient
+from tests.browser.navigation import start_tour
 
-TOUR = Path(__file__).with_name("tour.js").read_text()
 LOOKS_CURRENT = """(place) => {
   const found = new Set();
   const isDialog = place.localName === "dialog";
@@ -35,11 +35,11 @@ def looks_current(page: Page) -> list[str]:
 def test_every_panel_and_dialog_is_marked_without_an_agent_and_without_a_session(site: Any, visit: Any, login_link: Any, axe: Any) -> None:
     n1 = site[0].nodes[0]
     page = visit(n1, loses=True, allowed=("status of 4",)).page
-    page.evaluate(TOUR)
+    start_tour(page)
     dialogs = page.evaluate("() => window.tour.collect()")
     assert len(dialogs) >= 5, dialogs
-    live = looks_current(page)
-    assert {"nodes: a healthy icon", "multipath: a state in colour", f"{dialogs[0]}: no note", "san: no hatching"} <= set(live)
+    unmarked = {"nodes: a healthy icon", "multipath: a state in colour", f"{dialogs[0]}: no note", "san: no hatching"}
+    wait_for("live data is not marked", lambda: unmarked <= set(looks_current(page)))
 
     n1.stop("agent")
     expect(page.locator("#stale")).to_contain_text("No connection")
@@ -58,14 +58,14 @@ def test_every_panel_and_dialog_is_marked_without_an_agent_and_without_a_session
 
     page.context.new_page().goto(login_link(n1))
     expect(page.locator("#stale")).to_be_hidden(timeout=patient(15_000))
-    assert {"nodes: a healthy icon", f"{dialogs[0]}: no note"} <= set(looks_current(page))
+    wait_for("the marks are gone", lambda: unmarked <= set(looks_current(page)))
 
 
 @pytest.mark.parametrize("status", [403, pytest.param(500, marks=pytest.mark.nightly), pytest.param(None, marks=pytest.mark.nightly)])
 def test_one_request_that_keeps_failing_or_hangs_marks_every_panel(cluster: Any, visit: Any, status: int | None) -> None:
     page = visit(cluster.nodes[0], "#/nodes?node=n1", allowed=("status of",)).page
     page.get_by_role("switch").first.wait_for()
-    page.evaluate(TOUR)
+    start_tour(page)
     page.route("**/v1/nodes", lambda route: route.fulfill(status=status, body="") if status else None)
     expect(page.locator("#stale")).to_contain_text("Out of date: Nodes")
     assert looks_current(page) == []

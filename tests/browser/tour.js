@@ -1,6 +1,6 @@
 // A tour of the page for tests that must cover every panel and dialog. The tests evaluate this function in the browser.
 //
-// `collect()` finds the dialogs by pressing each kind of button on each panel of the page's own list, and refuses all writes meanwhile.
+// `collect()` finds the dialogs by pressing each tab and each kind of button on each panel of the page's own list, with writes refused.
 // `visit(check)` shows each panel and each of these dialogs, also while the agent could not supply their content.
 async () => {
   const { PANELS } = await import("/static/panels.js");
@@ -38,7 +38,7 @@ async () => {
         history.back();
         await until(() => !dialog.isConnected);
       }
-      const button = [...section.querySelectorAll("button:enabled")].findLast(isNew);
+      const button = [...section.querySelectorAll("button:enabled, .tabs a")].findLast(isNew);
       if (!button) return;
       pressed.add(kindOf(button));
       button.click();

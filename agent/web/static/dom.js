@@ -4,9 +4,13 @@
 
 const INVISIBLE_CHARACTERS = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]/g;
 
-/** Return the text with control characters and bidirectional formatting characters replaced by `\uXXXX` escapes. */
+/**
+ * Return the text as one line in which nothing is hidden. A line break becomes "↵" and a tab a space, because users type both. Other
+ * control characters and bidirectional formatting characters become `\uXXXX` escapes.
+ */
 export function escapeInvisible(value) {
-  return String(value).replace(INVISIBLE_CHARACTERS, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  const line = String(value).replace(/\r?\n/g, " ↵ ").replaceAll("\t", " ");
+  return line.replace(INVISIBLE_CHARACTERS, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
 /**

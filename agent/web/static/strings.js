@@ -76,7 +76,10 @@ const isPlain = (value) => Number.isInteger(value) && Math.abs(value) < 1000;
 /** Format a number. */
 export const formatNumber = (value) => (isPlain(value) ? String(value) : numberFormat().format(value));
 
-/** Format a size in bytes with binary units. */
+/** Return a value, or the word for "unknown" if it is missing or empty. A dash is reserved for "none". */
+export const orUnknown = (value) => value || t("state.unknown");
+
+/** Format a size in bytes with binary units. Return "" if it is missing. */
 export function formatSize(bytes) {
   if (!Number.isFinite(bytes)) return "";
   const power = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1);

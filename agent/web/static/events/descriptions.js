@@ -98,8 +98,8 @@ const FORMATTERS = {
   }],
   node: [{ node: isString, before: isString, after: isString }, (event) => describeTransition("node", nodeStateLabel, event, { node: event.node })],
   "node-flapping": [{ node: isString }, ({ node, flapping }) => t(flapping ? "events.text.flapping" : "events.text.steady", { node })],
-  "direct-use": [{ node: isString, wwids: isStringList }, ({ node, wwids }) =>
-    t(wwids.length ? "events.text.direct-use" : "events.text.direct-use-ended", { node, luns: wwids.join(", ") })],
+  "direct-use": [{ node: isString, wwids: isStringList }, ({ node, wwids }, names) =>
+    t(wwids.length ? "events.text.direct-use" : "events.text.direct-use-ended", { node, luns: wwids.map((wwid) => names.of(wwid)).join(", ") })],
   apply: [{ node: isString, before: isString, after: isString, codes: isStringList }, (event) =>
     describeTransition("apply", applyStateLabel, event, { node: event.node }) + inBrackets(event.codes.map(codeText))],
   edit: editFormatter("events.text.edit"),

@@ -150,5 +150,5 @@ function paintRow(row, guest, isLive) {
   text(node.firstElementChild, guest.current ? guest.node : t("multipath.last-known", { what: guest.node }));
   text(luns.firstElementChild, abbreviated(guest.lun_names, MAX_LUNS_SHOWN) + (guest.complete ? "" : `, ${t("guests.luns-others")}`));
   // An outdated list could send a guest to a broken node.
-  text(targets.firstElementChild, isLive ? abbreviated(guest.healthy_on, MAX_NODES_SHOWN) || "–" : t("state.unknown"));
+  text(targets.firstElementChild, isLive ? abbreviated(guest.healthy_on, MAX_NODES_SHOWN) || t("guests.healthy-on-none") : t("state.unknown"));
 }

@@ -80,6 +80,8 @@ export function nodeColumns(cellCounts, reporters, inMaintenance) {
     const maintenance = inMaintenance.has(name);
     const labelParts = [t("multipath.node-label", { node: name, state: freshness === "fresh" ? stateLabel(state) : tOr(`node.${freshness}`, freshness), bad, n })];
     if (maintenance) labelParts.push(t("multipath.node-maintenance"));
-    return { name, short: headings[index], state, label: labelParts.join("; "), count: n ? formatNumber(count) : "–", away: freshness !== "fresh", maintenance };
+    const away = freshness !== "fresh";
+    const shownCount = n ? formatNumber(count) : away ? "?" : "–";
+    return { name, short: headings[index], state, label: labelParts.join("; "), count: shownCount, away, maintenance };
   });
 }

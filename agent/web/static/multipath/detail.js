@@ -4,7 +4,7 @@ import { get, segment } from "../api.js";
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { followLabels } from "../san/names.js";
-import { compare, formatAge, formatSize, formatTime, t } from "../strings.js";
+import { compare, formatAge, formatSize, formatTime, orUnknown, t } from "../strings.js";
 import { LunActions } from "../tasks/lun_actions.js";
 import { copyButton } from "../widgets/copy_button.js";
 import { acceptPaths, canAcceptPaths } from "./accept_dialog.js";
@@ -57,8 +57,8 @@ export class Detail {
     const wwid = h("code", {}, row.id);
     const facts = [
       [t("multipath.wwid"), [wwid, copyButton(row.id, wwid)]],
-      [t("multipath.column.array"), isolated(row.array || "–")],
-      [t("multipath.column.size"), row.size === null ? "–" : formatSize(row.size)],
+      [t("multipath.column.array"), isolated(orUnknown(row.array))],
+      [t("multipath.column.size"), orUnknown(formatSize(row.size))],
       [t("multipath.column.storages"), isolated(row.storages.join(", ") || "–")],
       [t("multipath.expected-on"), isolated(row.expected.join(", ") || t("multipath.nobody"))],
       ["", h("span", { class: "state", "data-state": row.state }, stateIcon(row.state), t(row.sinceBefore ? "multipath.since-before" : "multipath.since", { state: stateLabel(row.state), since: formatTime(row.since) }))],

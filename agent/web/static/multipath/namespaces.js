@@ -1,7 +1,7 @@
 // The table of an NVMe subsystem's namespaces, with the nodes that have each and its running guests.
 
 import { fill, h, isolated, stateIcon, syncChildren } from "../dom.js";
-import { formatSize, t } from "../strings.js";
+import { formatSize, orUnknown, t } from "../strings.js";
 import { stateLabel } from "./cells.js";
 import { guestList } from "./guests.js";
 
@@ -36,7 +36,7 @@ function paintRow(row, namespace) {
   const isKnown = cells.every(([, cell]) => cell.guests?.complete);
   fill(row,
     h("th", { scope: "row" }, isolated(wwid, { class: "mono" })),
-    h("td", {}, size === null ? "–" : formatSize(size)),
+    h("td", {}, orUnknown(formatSize(size))),
     h("td", {}, h("span", { class: "state", "data-state": state }, stateIcon(state), stateLabel(state))),
     h("td", {}, isolated(where)),
     h("td", {}, isolated(guests || (isKnown ? "–" : t("multipath.guests-unknown")))));

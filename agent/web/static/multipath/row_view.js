@@ -1,7 +1,7 @@
 // The elements of one grid row. The view remembers the values that it last rendered and writes only the differences.
 
 import { attr, escapeInvisible, h, isolated, text } from "../dom.js";
-import { codeText, formatSize, t } from "../strings.js";
+import { codeText, formatSize, orUnknown, t } from "../strings.js";
 import { cellLabel, cellText, flagSeverity, LAST_PATH, onLastPath, sameCell, stateLabel, worstCell } from "./cells.js";
 
 /** The columns before the node columns. */
@@ -106,8 +106,8 @@ export class RowView {
     attr(this.words, "data-unnamed", !row.alias);
     text(this.sub, row.alias ? row.id : row.configured ? "" : t("multipath.not-configured"));
     attr(this.words, "title", escapeInvisible(row.alias ? `${row.alias} ${row.id}` : row.id));
-    text(this.array, row.array || "–");
-    text(this.size, row.size === null ? "–" : formatSize(row.size));
+    text(this.array, orUnknown(row.array));
+    text(this.size, orUnknown(formatSize(row.size)));
     text(this.storages, row.storages.join(", ") || "–");
     attr(this.storages, "title", escapeInvisible(row.storages.join(", ")));
     for (const attribute of ["aria-label", "title"]) attr(this.conflicted, attribute, escapeInvisible(t("multipath.conflict-of", { name: row.name })));

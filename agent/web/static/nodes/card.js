@@ -4,7 +4,7 @@ import { attr, button, fill, h, isolated, stateIcon, syncChildren, text, uniqueI
 import { stateLabel } from "../multipath/cells.js";
 import { CELL_STATES } from "../multipath/query.js";
 import { SEVERITY_STATES } from "../problems/text.js";
-import { codeMessage, codeSeverity, formatAge, formatNumber, formatTime, t, tOr } from "../strings.js";
+import { codeMessage, codeSeverity, formatAge, formatNumber, formatTime, orUnknown, t, tOr } from "../strings.js";
 import { commandText, messageText } from "../widgets/command.js";
 import { Expandable } from "../widgets/expandable.js";
 import { MaintenanceSwitch, maintenanceText } from "./maintenance.js";
@@ -70,7 +70,7 @@ export class NodeCard extends Expandable {
     paintState(this.apply, reachable ? APPLY_STYLES[node.apply.state] ?? "unknown" : "unknown", applyLabel(node, node.apply.errors.map(({ code }) => code).join(", ")));
     const cellStates = CELL_STATES.filter((state) => node.cells[state] && state !== "absent");
     syncChildren(this.luns, cellStates, (state) => state, (state) => h("span", { class: "marked state", "data-state": state }), (tally, state) => text(tally, t("nodes.tally", { count: node.cells[state], state: stateLabel(state) })));
-    attr(this.luns, "data-none", cellStates.length === 0);
+    attr(this.luns, "data-none", cellStates.length === 0 && orUnknown(reachable && node.daemon === "running" && "–"));
     if (this.open) this.#paintOpen();
   }
 
@@ -97,10 +97,10 @@ export class NodeCard extends Expandable {
       });
     const { desired, applied, at } = node.apply;
     const facts = [
-      ["tools", t("nodes.fact.tools"), node.tools_version ?? "–"],
+      ["tools", t("nodes.fact.tools"), orUnknown(node.tools_version)],
       ["daemon", t("nodes.fact.daemon"), isolated(daemonLabel(node))],
       ["apply", t("nodes.fact.apply"), isolated(applyLabel(node, at ? formatTime(at) : ""))],
-      ["applied", t("nodes.fact.applied"), applied ? h("code", { title: applied }, applied.slice(0, 12)) : "–"],
+      ["applied", t("nodes.fact.applied"), applied ? h("code", { title: applied }, applied.slice(0, 12)) : orUnknown(isReachable(node) && "–")],
     ];
     if (desired && desired !== applied) facts.push(["desired", t("nodes.fact.desired"), h("code", { title: desired }, desired.slice(0, 12))]);
     if (node.age_seconds > STALE_SECONDS) facts.push(["age", t("nodes.fact.age"), t("nodes.heard", { age: formatAge(node.age_seconds) })]);

@@ -3,7 +3,7 @@
 import { get } from "../api.js";
 import { attr, fill, h, isolated, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
-import { compare, formatDate, formatNumber, formatSize, t } from "../strings.js";
+import { compare, formatDate, formatNumber, formatSize, orUnknown, t } from "../strings.js";
 import { createSvg } from "./wires.js";
 
 const POLL_MS = 15_000;
@@ -112,6 +112,6 @@ function graph(points, { name, field, format }, width, scale, ticks) {
   const last = known.at(-1);
   const isCurrent = last === points.at(-1) && last.age_seconds < 2 * last.seconds;
   return h("div", { class: "graph", "data-measure": name },
-    h("span", {}, t(`san.traffic.${name}`), " ", h("strong", {}, isCurrent ? format(last[field]) : "–")),
+    h("span", {}, t(`san.traffic.${name}`), " ", h("strong", {}, orUnknown(isCurrent && format(last[field])))),
     known.length > 0 && h("span", { class: "muted" }, t("san.traffic.peak", { value: format(peakOf(known, field)) })), plot);
 }

@@ -396,6 +396,7 @@ export default {
   "guests.column.healthy-on": "LUNs healthy elsewhere",
   "guests.luns-others": "possibly others",
   "guests.more": "Show {n} more of {total}",
+  "guests.healthy-on-none": "none confirmed",
   "guests.gaps": "The list may be incomplete for {nodes}.",
   "guests.all": "All guests",
   "guests.not-found": "No running guest “{guest}” was found",

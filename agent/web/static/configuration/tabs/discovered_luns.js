@@ -52,7 +52,7 @@ export class DiscoveredLuns {
       this.#paint();
     });
     this.lunSearch = new LunSearch(app, this.search, () => this.#paint());
-    this.pattern = h("input", { type: "text", placeholder: t("configuration.seen-pattern"), "aria-label": t("configuration.seen-pattern"), autocomplete: "off", spellcheck: "false", maxlength: 120 });
+    this.pattern = h("input", { type: "text", class: "pattern", placeholder: t("configuration.seen-pattern"), "aria-label": t("configuration.seen-pattern"), autocomplete: "off", spellcheck: "false", maxlength: 120 });
     this.pattern.addEventListener("input", () => this.#paint());
     this.name = button(t("configuration.seen-name"), () => this.#nameSelected());
     this.add = button("", () => this.#add(), { class: "primary" });

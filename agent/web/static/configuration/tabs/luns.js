@@ -2,7 +2,7 @@
 
 import { attr, button, h, isolated, syncChildren, text, uniqueId } from "../../dom.js";
 import { stateLabel } from "../../multipath/cells.js";
-import { compare, formatSize, t } from "../../strings.js";
+import { compare, formatSize, orUnknown, t } from "../../strings.js";
 import { LunSearch } from "../../widgets/lun_search.js";
 import { RovingTabindex } from "../../widgets/roving_tabindex.js";
 import { WWID } from "../draft.js";
@@ -221,7 +221,7 @@ class LunRow {
     const rowFindings = findings.filter(({ option }) => INLINE_OPTIONS.includes(option) || !option || !open);
     attr(this.alias, "aria-invalid", rowFindings.some(({ severity, option }) => severity === "error" && option === "alias") ? "true" : null);
     paintFindings(this.findings, rowFindings);
-    text(this.array, [lun?.array, lun?.size ? formatSize(lun.size) : ""].filter(Boolean).join(" · ") || "–");
+    text(this.array, orUnknown([lun?.array, lun?.size ? formatSize(lun.size) : ""].filter(Boolean).join(" · ")));
     const state = lun?.state ?? "unknown";
     this.state.hidden = !lun?.state;
     attr(this.state, "data-state", state);

@@ -4,6 +4,7 @@ import { get, Problem, write } from "../../api.js";
 import { button, fill, h, isolated } from "../../dom.js";
 import { diffView, unifiedLines } from "../../history/diff.js";
 import { createLoader } from "../../loaders.js";
+import { lunNames } from "../../lun_names.js";
 import { t } from "../../strings.js";
 import { commandView, messageView } from "../../widgets/command.js";
 import { findingsView } from "../findings.js";
@@ -57,14 +58,17 @@ function rejectionView({ message, hint, steps, problems }) {
   return [h("p", { class: "fault" }, messageView(message)), hint ? h("p", {}, commandView(hint, {}, { about: message, steps })) : null];
 }
 
-function effectView({ preview }, brief) {
+/** Render a LUN's name, if it has one, and the WWID that the allow-list contains. */
+const lunView = (wwid, name = wwid) => h("span", {}, name !== wwid && isolated(`${name} `), h("code", {}, wwid));
+
+function effectView({ preview, aliases = {} }, brief) {
   const { append = [], disable = [] } = preview?.allow_list ?? {};
   return [
     ...(preview?.nodes ?? []).map(({ nodes, tools_version: version, diff, skipped }) => h("section", { class: "node-files" },
       h("h3", {}, isolated(nodes.join(", ")), " ", h("span", { class: "muted" }, version ? t("configuration.tools", { version }) : t("configuration.tools-unknown"))),
       findingsView(skipped), diff ? nodeFilesView(diff, brief) : h("p", { class: "muted" }, t("configuration.files-stay")))),
-    titledList(t("configuration.allow-list-comes"), append.map((wwid) => h("code", {}, wwid))),
-    titledList(t("configuration.allow-list-goes"), disable.map((wwid) => h("code", {}, wwid))),
+    titledList(t("configuration.allow-list-comes"), append.map((wwid) => lunView(wwid, aliases[wwid]))),
+    titledList(t("configuration.allow-list-goes"), disable.map((wwid) => lunView(wwid, aliases[wwid]))),
   ];
 }
 
@@ -114,7 +118,7 @@ export class PreviewTab {
   }
 
   #hostView({ diff, skipped, allow_list: list, maps, refused }) {
-    const name = (wwid) => h("code", {}, wwid);
+    const name = (wwid) => lunView(wwid, lunNames(this.app).of(wwid));
     const problemText = ({ message, hint, steps }) => messageView(message, {}, hint, steps);
     const parts = [
       findingsView(refused.map((error) => ({ ...error, severity: "error" }))),
