@@ -14,6 +14,9 @@ import socket
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
+from email.header import Header
+from email.message import EmailMessage
+from email.policy import SMTP
 from email.utils import formatdate, make_msgid
 from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
@@ -26,7 +29,6 @@ from agent.base.settings.notify_file import SETTING, read_notify_file
 from agent.base.settings.schema import AlertsSettings
 from agent.features.alerts.delivery_error import DeliveryError, describe_error, response_text
 from agent.features.alerts.delivery_inputs import MailInputs, Server, WebhookInputs, read_mail_inputs, read_webhook_inputs, webhook_url
-from agent.features.alerts.mail import new_mail
 from agent.features.alerts.message import AlertMessage
 from agent.features.alerts.notify.client import notify
 from agent.features.alerts.program import AlertProgram
@@ -38,6 +40,7 @@ from store.threads import run_in_own_thread, start_daemon
 
 _Inputs = TypeVar("_Inputs")
 
+_MAIL_POLICY = SMTP.clone(refold_source="none")
 REFRESH_SECONDS = 300.0
 """How often the inputs of a delivery are read in advance. Those are used if the disk hangs when an alert is due."""
 _ID_HASH_ITERATIONS = 50_000
@@ -140,7 +143,7 @@ def _send_mail(settings: AlertsSettings, to: str, inputs: MailInputs, message: A
     host_name = inputs.own_name
     sender = settings.mail_from or f"pathmesh@{host_name}"
     domain = sender.partition("@")[2] or host_name
-    mail = new_mail(message["subject"])
+    mail = _new_mail(message["subject"])
     mail["From"] = sender
     mail["To"] = to
     mail["Date"], mail["Message-ID"] = formatdate(localtime=True), make_msgid(domain=domain)
@@ -161,6 +164,20 @@ def _send_mail(settings: AlertsSettings, to: str, inputs: MailInputs, message: A
         raise DeliveryError(reason, response_text(error.smtp_error), refused=error.smtp_code >= 500) from None
     except OSError as error:
         raise DeliveryError(f"{settings.smtp}: {describe_error(error)}") from None
+
+
+def _new_mail(subject: str) -> EmailMessage:
+    """Return a mail with only a subject.
+
+    A label can look like an encoded word (RFC 2047). `EmailMessage` decodes such a word when it sets or refolds a header, and some
+    Pythons then write its line breaks. Such a subject is therefore encoded as a whole, and bypasses the parser.
+    """
+    mail = EmailMessage(_MAIL_POLICY)
+    if "=?" in subject:
+        mail.set_raw("Subject", Header(subject, "utf-8", header_name="Subject").encode(maxlinelen=76))
+    else:
+        mail["Subject"] = subject
+    return mail
 
 
 def _log_in(server: smtplib.SMTP, settings: AlertsSettings, inputs: MailInputs) -> None:

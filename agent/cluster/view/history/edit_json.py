@@ -7,10 +7,12 @@ from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, SAN_MAINTE
 from agent.cluster.view.history.edit_states import key_state, overall_state
 from agent.cluster.view.history.previous_values import KeyHistory, edit_sort_key
 from agent.cluster.view.history.rejected_checkers import AppliedClock, rolled_back_on
-from agent.cluster.view.history.task_lines import describe_task_changes
 from agent.cluster.view.time_format import format_timestamp
 from agent.responses.history import ChangeJson, EditJson
-from store.document import TASK_PREFIXES, WWID_PREFIX, Options
+from apply.options.wwid import FRIENDLY_NAME
+from apply.tasks.entry import InvalidTask, parse_task, task_id_of
+from apply.tasks.task import Operation
+from store.document import TASK_PREFIXES, WWID_PREFIX, Changes, Options
 from store.errors import abbreviate_list, format_author
 from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, read_member
@@ -19,6 +21,12 @@ from store.replica.edits import LATE, Edit, SignedEdit
 from store.replica.registers import RegisterMap, Sibling, value_beats_deletion
 from store.replica.replica import Replica
 
+_TASK_GOALS = {
+    Operation.RESCAN: "scan for new LUNs",
+    Operation.RESIZE: "resize {lun}",
+    Operation.RETIRE: "retire {lun}",
+    Operation.RETIRE_DEAD: "retire the dead LUN {lun}",
+}
 MAX_CONCURRENT_SHOWN = 16
 
 
@@ -89,8 +97,25 @@ def edit_line(edit: Edit, author: str, *, late: bool = False) -> str:
         action = f"{'ended' if value is None else 'started'} maintenance for {name}"
         reason = "" if reason == maintenance_reason(name, on=value is not None) else reason
     elif any(key.startswith(TASK_PREFIXES) for key in edit.changes):
-        action = describe_task_changes(edit.changes) or action
+        action = _describe_task_changes(edit.changes) or action
     return f"{author} {action}{' (late)' if late else ''}{': ' if reason else ''}{reason}"
+
+
+def _describe_task_changes(changes: Changes) -> str:
+    """Return a phrase such as "created task 1f0c2a91 to resize vm-01", or an empty string if the edit does anything else."""
+    if all(value is None and task_id_of(key) for key, value in changes.items()):
+        return f"deleted {'task' if len(changes) == 1 else 'tasks'} {abbreviate_list(sorted(map(task_id_of, changes)), 3)}"
+    key = next((key for key in changes if key.startswith(TASK_PREFIXES)), "")
+    try:
+        task = parse_task(key, changes.get(key) or {})
+    except InvalidTask:
+        return ""
+    others = {other: value for other, value in changes.items() if other != key}
+    if others and not (task.operation.retires and others == {WWID_PREFIX + task.wwid: None}):
+        return ""
+    is_generated = FRIENDLY_NAME.fullmatch(task.name) is not None  # such a name may mean another LUN by now
+    goal = _TASK_GOALS[task.operation].format(lun=f"{task.name} ({task.wwid})" if is_generated else task.name or task.wwid)
+    return f"{'cancelled' if task.cancelled else 'created'} task {task.id} to {goal}"
 
 
 def is_late(replica: Replica, edit: Edit) -> bool:
