@@ -160,6 +160,7 @@ class _Filters:
         self._blacklist = list(_rules(statements, "blacklist"))
         self._exceptions = list(_rules([*statements, *others], "blacklist_exceptions"))
         self._match_cache: dict[MatchInput, FilterRule | None] = {}
+        self._exception_cache: dict[str, bool] = {}
         typical = [self._match_report(report) for report in _SAMPLE_LUNS]
         self._catch_all = typical[0][0] if typical[0] and all(typical) else None
 
@@ -187,9 +188,10 @@ class _Filters:
 
     def _matching_rule(self, criterion: str, first: str, second: str) -> FilterRule | None:
         if (criterion, first, second) not in self._match_cache:
-            excepted = any(rule.criterion == criterion and rule.matches(first, second) for rule in self._exceptions)
-            matching = (rule for rule in self._blacklist if rule.criterion == criterion and rule.matches(first, second))
-            self._match_cache[criterion, first, second] = None if excepted else next(matching, None)
+            found = next((rule for rule in self._blacklist if rule.criterion == criterion and rule.matches(first, second)), None)
+            # There is an exception for each configured LUN, so they are only searched when a rule matches.
+            excepted = found is not None and any(rule.criterion == criterion and rule.matches(first, second) for rule in self._exceptions)
+            self._match_cache[criterion, first, second] = None if excepted else found
         return self._match_cache[criterion, first, second]
 
 
@@ -209,7 +211,7 @@ class PathFilter(_Filters):
     def all_matches(self, path: ReportedLun, wwid: str, properties: Collection[str]) -> Iterator[tuple[FilterRule, str]]:
         """Yield each rule that excludes a path, with the text that it matches."""
         for name in sorted({*_PROPERTIES, *properties}):  # the first property that matches a rule or an exception decides
-            if any(rule.matches(name, "") for rule in self.excepted_properties):
+            if self._is_excepted_property(name):
                 break
             if rule := self._matching_rule("property", name, ""):
                 yield rule, name
@@ -217,6 +219,11 @@ class PathFilter(_Filters):
         for criterion, first, second in _match_inputs(path, wwid):
             if criterion != "property" and (rule := self._matching_rule(criterion, first, second)):
                 yield rule, first
+
+    def _is_excepted_property(self, name: str) -> bool:
+        if name not in self._exception_cache:
+            self._exception_cache[name] = any(rule.matches(name, "") for rule in self.excepted_properties)
+        return self._exception_cache[name]
 
 
 def _match_inputs(report: ReportedLun, wwid: str) -> Iterator[MatchInput]:

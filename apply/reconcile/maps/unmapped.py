@@ -43,7 +43,8 @@ class MapRules:
         self._statements = {file: list(read_conf(text).children) for file, text in files.items()}
         self._listed = {dev for lun in daemon.lun_paths.values() for dev in lun.hcil}
         self._filters: dict[str, tuple[dict[str, PathFilter], PathFilter]] = {}
-        self._admitted: dict[str, list[PathDevice]] = {}
+        self._admitted: dict[str, list[tuple[str, str]]] = {}
+        self._wwid_properties: dict[tuple[str, str], str] = {}
 
     def obstacles(self, paths: Sequence[PathDevice]) -> Iterator[Obstacle]:
         """Yield all obstacles of the LUN with these paths."""
@@ -88,12 +89,16 @@ class MapRules:
 
     def _with_exception(self, obstacle: Obstacle, exception: str, wwid: str) -> Obstacle:
         if exception not in self._admitted:
-            excluded = (disk for disk in self._disks if self._is_excluded(disk, ""))
-            self._admitted[exception] = [disk for disk in excluded if not self._is_excluded(disk, exception)]
-        others = {disk.wwid or disk.dev: disk for disk in reversed(self._admitted[exception]) if disk.wwid != wwid}
-        names = sorted(sanitize(f"{disk.dev} ({disk.wwid})" if disk.wwid else disk.dev) for disk in others.values())
+            self._admitted[exception] = self._admitted_by(exception)
+        names = [name for name, other in self._admitted[exception] if other != wwid]
         admits = tuple(names[:MAX_ADMITTED])
         return Obstacle(obstacle.cause, obstacle.value, obstacle.place, sanitize(exception), admits, len(names) - len(admits))
+
+    def _admitted_by(self, exception: str) -> list[tuple[str, str]]:
+        """Return the description and the WWID of each LUN or local disk that an exception admits, sorted."""
+        excluded = (disk for disk in reversed(self._disks) if self._is_excluded(disk, ""))
+        first = {disk.wwid or disk.dev: disk for disk in excluded if not self._is_excluded(disk, exception)}
+        return sorted((sanitize(f"{disk.dev} ({disk.wwid})" if disk.wwid else disk.dev), disk.wwid) for disk in first.values())
 
     def _is_excluded(self, path: PathDevice, exception: str) -> bool:
         return any(self._matches(path, exception)) or bool(self._required_properties(path, exception))
@@ -114,7 +119,10 @@ class MapRules:
         return "" if has_one else " or ".join(rule.key[1] for rule in required)
 
     def _wwid_property(self, path: PathDevice) -> str:
-        return array_setting(self._daemon.config, (path.vendor, path.product), "uid_attribute") or "ID_SERIAL"
+        array = path.vendor, path.product
+        if array not in self._wwid_properties:  # the search visits every statement of the configuration
+            self._wwid_properties[array] = array_setting(self._daemon.config, array, "uid_attribute") or "ID_SERIAL"
+        return self._wwid_properties[array]
 
     def _filters_with(self, exception: str) -> tuple[dict[str, PathFilter], PathFilter]:
         """Return the filters of each file and of the running daemon, as they would be with one more exception."""

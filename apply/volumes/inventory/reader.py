@@ -80,11 +80,7 @@ class Inventory:
 
     def maps_of(self, wwid: str) -> list[BlockDevice]:
         """Return a LUN's map and its partition maps."""
-        maps = []
-        for name in self._block_names:
-            if name.startswith("dm-") and self._files.text(f"sys/block/{name}/dm/uuid").endswith(f"mpath-{wwid}"):
-                maps.append(self.device(name))
-        return [device for device in maps if device.wwid == wwid]
+        return [device for device in map(self.device, self._map_names.get(wwid, ())) if device.wwid == wwid]
 
     def with_partitions(self, disk: str) -> list[BlockDevice]:
         """Return a disk followed by its partitions, or nothing if the disk does not exist."""
@@ -175,6 +171,15 @@ class Inventory:
     @cached_property
     def _block_names(self) -> list[str]:
         return self._files.names("sys/block")
+
+    @cached_property
+    def _map_names(self) -> dict[str, list[str]]:
+        """The kernel names of each LUN's map and partition maps, by WWID."""
+        names: dict[str, list[str]] = {}
+        for name in self._block_names:
+            if name.startswith("dm-") and (match := MAP_UUID.fullmatch(self._files.text(f"sys/block/{name}/dm/uuid"))):
+                names.setdefault(match[1], []).append(name)
+        return names
 
     def _read_device(self, kernel: str, directory: str, *, partition: bool = False) -> BlockDevice:
         files = self._files

@@ -9,7 +9,7 @@ from msgspec import UNSET
 from agent.cluster.view.queries.lun_names import visible_wwids
 from agent.cluster.view.reported_cells import CellsSnapshot, ReportedCells
 from apply.cells.multipath_map import MapDetail, MapMeasures
-from apply.cells.node_facts import NodeFacts
+from apply.cells.node_facts import NodeFacts, VisibleLun
 from apply.cells.storage import PROXMOX_PREFIX, ProxmoxStorages
 from apply.config.host_facts import ArrayModel, NodeTools, ReportedLun
 from apply.host.identity.path_identity import parse_path_identity
@@ -83,11 +83,14 @@ class ReportedHostFacts:
     def __init__(self, reports: ReportedCells) -> None:
         self._reports = reports
         self._cached_daemon = LocalMultipathd(None)
+        self._visible_by_node: dict[str, dict[str, VisibleLun]] | None = None
+        """Each node's `visible_luns` by WWID. Only a snapshot keeps them, because its reports do not change."""
 
     def snapshot(self) -> "ReportedHostFacts":
         """Return a copy that is frozen at the current state, for use in a worker thread."""
         frozen = ReportedHostFacts(CellsSnapshot(self._reports))
         frozen._cached_daemon = self._daemon  # share the properties that are already cached
+        frozen._visible_by_node = {}
         return frozen
 
     def oldest_tools(self) -> tuple[ToolsVersion, str] | None:
@@ -174,8 +177,15 @@ class ReportedHostFacts:
         cell = self._reports.cell(node, MULTIPATH_MAP, wwid)
         if cell is not None:
             return _reported_lun(node, wwid, cell)
-        visible = self._reports.visible_luns(node)  # for an unconfigured LUN, nodes report only the number of paths
-        return next((ReportedLun(node, lun.vendor, lun.product) for lun in visible if lun.wwid == wwid), None)
+        lun = self._visible_lun(node, wwid)  # for an unconfigured LUN, nodes report only the number of paths
+        return None if lun is None else ReportedLun(node, lun.vendor, lun.product)
+
+    def _visible_lun(self, node: str, wwid: str) -> VisibleLun | None:
+        if self._visible_by_node is None:
+            return next((lun for lun in self._reports.visible_luns(node) if lun.wwid == wwid), None)
+        if node not in self._visible_by_node:
+            self._visible_by_node[node] = {lun.wwid: lun for lun in reversed([*self._reports.visible_luns(node)])}
+        return self._visible_by_node[node].get(wwid)
 
 
 def _reported_lun(node: str, wwid: str, cell: CellView) -> ReportedLun:

@@ -106,7 +106,10 @@ class UnmappedReader:
         retired: Collection[str],
     ) -> UnmappedFacts:
         """Return the facts. `daemon` is multipathd's state if it is not running. Raises OSError or WwidsError."""
-        devices = self._path_devices({disk.dev: wwid for wwid, paths in luns.items() for disk in paths})
+        names = sorted(disks.inodes(self._sysfs))
+        devices, identity_of = self._path_devices(names, {disk.dev: wwid for wwid, paths in luns.items() for disk in paths})
+        has_powerpath = any(name.startswith("emcpower") for name in names)  # it holds no path that it uses
+        platform = volume_platform(self._root)
         rules, host_paths = None, self._host.access.paths
         if isinstance(daemon, DaemonSnapshot):
             luns = {wwid: paths for wwid, paths in luns.items() if wwid not in daemon.maps}
@@ -119,34 +122,35 @@ class UnmappedReader:
             paths = [devices[disk.dev] for disk in luns[wwid] if disk.dev in devices]
             if not paths:
                 continue
-            identities = [self._disks.identity(path.dev) for path in paths]
+            identities = [identity_of[path.dev] for path in paths]
             targets = tuple(sorted({parse_path_identity(path).target.lower() for path in identities if is_in_session(path)}))
             group = replace(
                 self._with_users(paths, inventory, references, unknown),
                 array_ports=tuple(sorted({path_ends(path)[1] for path in identities} - {""})),
                 obstacles=tuple(rules.obstacles(paths)) if rules is not None else (Obstacle(Cause.NO_DAEMON.value, str(daemon)),),
-                manager=self._manager(paths[0].dev, targets),
+                manager=self._manager(paths[0].dev, targets, has_powerpath=has_powerpath) or platform,
                 is_retired=wwid in retired,
                 native_is_off=len(paths) > 1 and paths[0].dev.startswith("nvme") and nvme.is_multipath_off(self._sysfs),
             )
             groups[group].append(UnmappedDisk(wwid, tuple(path.dev for path in paths), paths[0].size_bytes, targets))
         return replace(_bounded(groups, is_local=self._host.is_local), has_managed_files=(host_paths.conf_dir / MAIN_DROP_IN).exists())
 
-    def _path_devices(self, wwids: Mapping[str, str]) -> dict[str, PathDevice]:
-        """Return all disks that are in no map, including the local ones, which an exception may admit too."""
-        devices, sysfs = {}, self._sysfs
-        for dev in sorted(disks.inodes(sysfs)):
+    def _path_devices(self, names: Iterable[str], wwids: Mapping[str, str]) -> tuple[dict[str, PathDevice], dict[str, str]]:
+        """Return all disks that are in no map, and their path identities. Local disks count, because an exception may admit them too."""
+        devices, identities, sysfs = {}, {}, self._sysfs
+        for dev in names:
             if not dev.startswith(("sd", "nvme")) or not (number := disks.number(sysfs, dev)) or disks.is_path_of_map(sysfs, dev):
                 continue
             properties = udev_properties(number, self._root)
             wwid = wwids.get(dev) or properties.get("ID_SERIAL") or disks.wwid(sysfs, dev)
             vendor, product = self._disks.model(dev)
-            protocol = parse_path_identity(self._disks.identity(dev)).protocol
+            identities[dev] = self._disks.identity(dev)
+            protocol = parse_path_identity(identities[dev]).protocol
             size = disks.size_bytes(sysfs, dev) or 0
             devices[dev] = PathDevice(
                 dev, wwid, "NVME" if dev.startswith("nvme") else vendor, product, protocol, size, frozenset(properties)
             )
-        return devices
+        return devices, identities
 
     def _with_users(
         self, paths: Sequence[PathDevice], inventory: Inventory, references: Sequence[Reference], unknown: str
@@ -164,14 +168,14 @@ class UnmappedReader:
             unknown=sanitize(next(iter(users.unknown), unknown)),
         )
 
-    def _manager(self, dev: str, targets: Iterable[str]) -> str:
+    def _manager(self, dev: str, targets: Iterable[str], *, has_powerpath: bool) -> str:
         for target in targets:
             if software := software_of(dev, target):
                 return software[0]
-        if any(name.startswith("emcpower") for name in disks.inodes(self._sysfs)):  # it holds no path that it uses
+        if has_powerpath:
             return "PowerPath"
         content = udev_properties(disks.number(self._sysfs, dev), self._root).get("ID_FS_TYPE", "")
-        return _CONTENTS.get(content) or volume_platform(self._root)
+        return _CONTENTS.get(content, "")
 
 
 def _texts(texts: Iterable[str]) -> tuple[str, ...]:

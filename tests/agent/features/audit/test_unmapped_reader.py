@@ -1,5 +1,6 @@
 """What forbids the advice to create a map, read from the recorded tree of a real host whose maps have been removed."""
 
+from collections import Counter
 from types import SimpleNamespace
 
 import pytest
@@ -9,7 +10,10 @@ from agent.features.audit.facts.unmapped import UnmappedReader
 from agent.host.readers.source import AuditHost
 from apply.cells.node_facts import NodeFacts
 from apply.files.host_paths import HostPaths
+from apply.host.kernel import disks
+from apply.host.kernel.files import KernelFiles
 from apply.host.run_command import HostProgramRunner
+from apply.volumes.direct.disks import HostDisks
 from tests.apply.host.captures import write_capture
 
 pytestmark = pytest.mark.anyio
@@ -88,3 +92,17 @@ async def test_guests_that_are_not_read_may_name_a_path(root):
 
 async def test_a_retired_lun_is_marked(root):
     assert (await examined(root, retired=[WWID])).is_retired
+
+
+async def test_the_devices_are_listed_and_identified_once_for_all_luns(root, monkeypatch):
+    calls = Counter()
+    for owner, name in ((disks, "inodes"), (HostDisks, "identity"), (KernelFiles, "text")):
+
+        def counted(*arguments, name=name, function=getattr(owner, name), **options):  # noqa: B008
+            calls[name, str(arguments[-1])] += 1
+            return function(*arguments, **options)
+
+        monkeypatch.setattr(owner, name, counted)
+    assert len((await examined(root)).luns) > 1
+    assert calls["inodes", str(root / "sys")] == 2 and calls["identity", "sda"] == 1
+    assert calls["text", "sys/block/dm-0/dm/uuid"] <= 2

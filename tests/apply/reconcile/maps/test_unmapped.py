@@ -1,10 +1,12 @@
 """The obstacles of a LUN without a map, and the exceptions that lift them."""
 
+from collections import Counter
+
 import pytest
 
 from apply.multipathd.topology import DaemonSnapshot, Topology, parse_paths
-from apply.options.posix_regex import compile_regex, exact_pattern
-from apply.reconcile.maps.unmapped import MapRules, PathDevice
+from apply.options.posix_regex import Regex, compile_regex, exact_pattern
+from apply.reconcile.maps.unmapped import MAX_ADMITTED, MapRules, PathDevice
 from apply.syntax.reader import read_conf
 
 FILE = "/etc/multipath.conf"
@@ -95,3 +97,23 @@ def test_paths_that_differ_in_size():
 def test_an_exact_pattern_matches_only_its_text(text):
     pattern = compile_regex(read_conf(section("blacklist", f"wwid {exact_pattern(text)}")).merged("blacklist")["wwid"])
     assert pattern.matches(text) and not pattern.matches(f"{text}0") and not pattern.matches("a-b")
+
+
+def test_the_work_for_a_lun_does_not_grow_with_the_other_luns(monkeypatch):
+    searches, texts = [], []
+    monkeypatch.setattr("apply.reconcile.maps.unmapped.array_setting", lambda *search: searches.append(search))
+    monkeypatch.setattr("apply.reconcile.maps.unmapped.sanitize", lambda text: texts.append(text) or text)
+    text, disks = section("blacklist", 'devnode "^sd"'), [PATHS[0]._replace(dev=f"sda{n}", wwid=f"3600{n}") for n in range(50)]
+    rules = MapRules(DaemonSnapshot(1, read_conf(BUILT_IN + text), Topology(()), {}), {FILE: text}, (), disks)
+    assert {next(rules.obstacles([disk])).more_admitted for disk in disks} == {49 - MAX_ADMITTED}
+    assert len(searches) == 1 and len(texts) <= 5 * len(disks)
+
+
+def test_a_path_that_no_rule_matches_is_not_compared_with_every_exception(monkeypatch):
+    text = section("blacklist_exceptions", *(f'wwid "^3700{n}$"' for n in range(50)))
+    disks, subjects, matches = [PATHS[0]._replace(dev=f"sda{n}", wwid=f"3600{n}") for n in range(50)], Counter(), Regex.matches
+    daemon = DaemonSnapshot(1, read_conf(BUILT_IN + text), Topology(()), {})
+    rules = MapRules(daemon, {FILE: text}, [disk.wwid for disk in disks], disks)
+    monkeypatch.setattr(Regex, "matches", lambda regex, subject: subjects.update([subject]) or matches(regex, subject))
+    assert not any(list(rules.obstacles([disk])) for disk in disks)
+    assert subjects["36007"] == 0 and subjects["ID_SERIAL"] < 2 * len(disks)

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from agent.cluster.view.queries.host_facts import ReportedHostFacts
+from agent.cluster.view.reported_cells import CellsSnapshot, GivenCells
 from apply.cells.node_facts import NodeFacts, VisibleLun
 from apply.config.host_facts import ReportedLun
 from apply.multipathd.topology import DaemonSnapshot, Map, Topology
@@ -73,6 +74,14 @@ def test_lun_reports_are_collected_from_the_nodes() -> None:
         ReportedLun("n2"),
     ]
     assert ReportedHostFacts(view).lun_reports("360") == []
+
+
+def test_a_snapshot_reads_the_luns_without_a_map_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    rows = [{"wwid": f"360{number}", "vendor": f"V{number}"} for number in range(20)]
+    hosts, readings, read = ReportedHostFacts(GivenCells({"n1": [facts("0.9.4", rows)]})).snapshot(), [], CellsSnapshot.visible_luns
+    monkeypatch.setattr(CellsSnapshot, "visible_luns", lambda cells, node: readings.append(node) or read(cells, node))
+    assert [hosts.lun_reports(row["wwid"])[0].vendor for row in rows] == [row["vendor"] for row in rows]
+    assert hosts.lun_reports(A) == [] and readings == ["n1"]
 
 
 def test_a_lun_without_a_map_is_reported_from_its_paths() -> None:
