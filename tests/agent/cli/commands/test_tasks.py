@@ -67,7 +67,7 @@ def test_no_retirement_is_created_without_every_confirmation(agent: Agent, monke
     retire, clock = "lun retire pool --ignore-node n2 --no-wait", agent.node.get("/v1/dump")["clock"]
     agent.inspections = [{"inactive_volumes": ["vg/vm-100"]}]
     for line, status, text in (
-        ("lun retire pool --yes --with-volumes", 1, "`--ignore-node n2`"),
+        ("lun retire pool --yes --with-volumes", 1, " --ignore-node n2`"),
         (f"{retire} --dry-run", 0, "vg/vm-100"),
         (f"{retire} --yes", 1, "add --with-volumes"),
         (f"{retire} --with-volumes", 1, "Add --yes"),

@@ -79,7 +79,7 @@ async def test_all_reasons_are_given_with_their_nodes(site: Site) -> None:
 @pytest.mark.parametrize("answer", ["it is unreachable", LunInspection(), free(lvm_known=False)])
 async def test_an_unknown_node_must_be_ignored_by_name(site: Site, answer: LunInspection | str) -> None:
     (problem,) = site.refusal(answer)
-    assert problem.startswith("retire-unknown: on n2: ") and "`--ignore-node n2`" in problem
+    assert problem.startswith("retire-unknown: on n2: ") and f"`pathmesh lun retire {A} --ignore-node n2`" in problem
     assert site.retire(answer, ignore=["n2"]).task.ignored_nodes == ("n2",)
     assert site.refusal(answer, ignore=["n9"])[0].startswith("unknown-node")
     assert "all nodes are ignored" in site.refusal(answer, first=LunInspection(), ignore=["n1", "n2"])[0]
