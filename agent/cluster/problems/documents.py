@@ -53,11 +53,19 @@ class _FailedPart(NamedTuple):
 def problems_including(evidence: Evidence, in_maintenance: str) -> list[Problem]:
     """Return the problems of the status, with those of a node in maintenance that the evidence includes, if one is named."""
     problems = {problem.id: problem for problem in problem_list(evidence).problems}
-    for problem in ProblemList(replace(evidence, grouped=None)).problems if in_maintenance else ():
+    for problem in list_including(evidence, in_maintenance).problems if in_maintenance else ():
         if in_maintenance in problem.nodes:
-            problem.is_passing = True  # the paths may return after the maintenance, and `pathmesh accept` leaves the node out
             problems[problem.id] = problem
     return sorted(problems.values(), key=attrgetter("urgency"))
+
+
+def list_including(evidence: Evidence, in_maintenance: str) -> ProblemList:
+    """Return the list in which a node in maintenance that the evidence includes has problems too."""
+    listing = ProblemList(replace(evidence, grouped=None))
+    for problem in listing.problems:
+        if in_maintenance in problem.nodes:
+            problem.is_passing = True  # the paths may return after the maintenance, and `pathmesh accept` leaves the node out
+    return listing
 
 
 def problem_json(problem: Problem, source: Problems) -> ClusterProblemJson:

@@ -8,6 +8,7 @@ from agent.cluster.diagnosis.grouped.listing import problem_list, problems_in
 from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.diagnosis.reasons.documents import reasons_by_path
 from agent.cluster.diagnosis.scope import concerns_guest, scope_to_disks, scope_to_nodes, without_other_guests
+from agent.cluster.problems.documents import list_including
 from agent.cluster.san.parts import host_port_id
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.queries.guests import RunningGuest, running_guests
@@ -216,7 +217,9 @@ class GuestReport:
         cause_ids = {finding.cause for finding in findings}
         cause_ids.update(cause.id for cause in part.outages.affecting(guest.luns, nodes))  # no cause explains an error
         causes = [cause.within(nodes, guest.luns) for cause in part.outages.all_causes if cause.id in cause_ids]
-        return problem_list(part).with_reasons(with_cause_findings(findings, causes))
+        # The list of the status has no step for the paths of a node in maintenance.
+        listing = list_including(self._evidence_of(guest), guest.node) if guest.node in self._evidence_including else problem_list(part)
+        return listing.with_reasons(with_cause_findings(findings, causes))
 
 
 def _reports_guest_states(cells: ReportedCells, node: str) -> bool:
