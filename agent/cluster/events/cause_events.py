@@ -7,6 +7,7 @@ link too, such as a host port and an array port. Each of them has its own episod
 | state of an episode | when | next state | event |
 |--|--|--|--|
 | none | a cause shares no link with an episode | forming | |
+| none | an earlier process has logged the beginning (`open_outages`) | logged | |
 | forming | the cause is unchanged for `SETTLE_SECONDS`, or ends | logged | `cause-began`, unless the part is flapping |
 | forming | a wider cause contains its links and continues another episode | none | |
 | logged | the cause spreads to another part, or recovered links fail again | changing | |
@@ -17,7 +18,7 @@ link too, such as a host port and an array port. Each of them has its own episod
 A part whose paths are up has no episode, even if they are slow, erring or flapping. Each failure of a flapping part is a new episode.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from agent.cluster.diagnosis.outages import Link, Outage, Outages
@@ -71,6 +72,10 @@ class CauseEvents:
         """Whether an event is waiting for a cause to settle."""
         return any(self._is_unlogged(episode) for episode in self._episodes)
 
+    def resume(self, outages: Iterable[Outage], now: float) -> None:
+        """Continue the outages whose beginning is in the log already."""
+        self._episodes += [_Episode(outage, now, set(outage.links), logged=outage) for outage in outages]
+
     def update(self, outages: Outages, is_unknown: Callable[[Link], bool], now: float) -> list[tuple[str, EventDraft]]:
         """Return the kinds and drafts of the events that are due. An episode does not end while all of its links are unknown."""
         self._damper.pop_settled(now)
@@ -96,8 +101,7 @@ class CauseEvents:
             # Without a cause of its own, an episode lasts while a wider cause contains its links.
             ended = not episode.ids and not all(map(is_unknown, episode.links - down))
             if self._is_unlogged(episode) and (ended or now - episode.changed_at >= SETTLE_SECONDS):
-                kind = BEGAN if episode.logged is None else CHANGED
-                events.append((kind, _draft(episode.outage, episode.outage.headline)))
+                events.append(_opening_event(episode))
                 if episode.relapsed and not episode.outage.planned:
                     self._damper.record(_flap_key(episode.outage), 0, now)
                 episode.logged, episode.relapsed = episode.outage, False
@@ -172,6 +176,14 @@ def _flap_key(outage: Outage) -> tuple[str, str, str]:
     return "cause", outage.id, ""
 
 
-def _draft(outage: Outage, message: str) -> EventDraft:
+def _opening_event(episode: _Episode) -> tuple[str, EventDraft]:
+    outage = episode.outage
+    if episode.logged is None:
+        return BEGAN, _draft(outage, outage.headline)
+    return CHANGED, _draft(outage, outage.headline, previous=episode.logged.id)
+
+
+def _draft(outage: Outage, message: str, **more: str) -> EventDraft:
     counts = {"paths": outage.paths, "luns": len(outage.luns), "nodes": len(outage.nodes)}
-    return EventDraft(message, {"cause": outage.id, "name": outage.name, "parts": list(outage.parts), **counts})
+    fields = {"cause": outage.id, "name": outage.name, "parts": list(outage.parts), "planned": outage.planned}
+    return EventDraft(message, {**fields, **counts, **more})

@@ -58,14 +58,15 @@ EVENT_KINDS: Mapping[str, EventKind] = {
     "cause-began": EventKind(
         PATHS,
         "All paths through a part of the SAN went down. Fields: `cause` (its ID), `name`, `parts`, and the numbers of `paths`, `luns` and "
-        "`nodes`. The events of LUNs that a cause explains also have the field `cause`.",
+        "`nodes`. `planned` is true if a maintenance explains the outage. The events of LUNs that a cause explains also have the field "
+        "`cause`.",
         "outage began",
         EventTemplate("{paths} paths through {name} are down", "The path through {name} is down"),
         "paths",
     ),
     "cause-changed": EventKind(
         PATHS,
-        "An outage has spread to a wider part of the SAN. Fields: `name` and the others of `cause-began`.",
+        "An outage has spread to a wider part of the SAN. Fields: `previous` (its former ID), `name` and the others of `cause-began`.",
         "outage spread",
         EventTemplate("The outage has spread to {name}"),
     ),

@@ -12,11 +12,13 @@ from typing import Any, Protocol
 
 from agent import __version__
 from agent.base.debounce import Debouncer
-from agent.cluster.events.cause_events import SETTLE_SECONDS, CauseEvents
+from agent.cluster.diagnosis.outages import Outages
+from agent.cluster.events.cause_events import BEGAN, CHANGED, ENDED, SETTLE_SECONDS, CauseEvents
 from agent.cluster.events.direct_use_events import DirectUseEvents
 from agent.cluster.events.kinds import AGENT_STOPPED
 from agent.cluster.events.log import EventLog
 from agent.cluster.events.matrix_events import Drafts, EventDraft, MatrixEvents
+from agent.cluster.events.open_outages import OpenOutages
 from agent.cluster.events.pacing import BurstPause, pause_for_cost
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.history.edit_json import describe_winner, edit_line, explain_winner, is_late, writer_of
@@ -25,6 +27,7 @@ from gossip.events import Publish
 from gossip.runner import boottime_ms
 from store.codes.finding import Finding
 from store.errors import format_author
+from store.health.matrix import Freshness
 from store.limits import limit
 from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX, MemberState
@@ -95,6 +98,7 @@ class EventProducer:
         self._last_counters = self._read_counters()
         self._recent_alarms: dict[tuple[str, str], float] = {}
         self._causes = CauseEvents()
+        self._open_outages = OpenOutages()
         self._matrix = MatrixEvents(view, self._causes.group_by_cause)
         self._direct_use = DirectUseEvents(view, events)
         self._sources = sources
@@ -106,6 +110,7 @@ class EventProducer:
         now = boottime_ms()
         self._logged_status = {name: self._member_status(name, now) for name in self._members}
         self._view.matrix.track_row_changes()
+        self._open_outages = OpenOutages(self._events.recent((BEGAN, CHANGED, ENDED)), time.monotonic())
         for source in self._sources:
             source.start(self._events.recent(source.kinds))
         name, epoch = self._engine.identity.name, self._engine.identity.epoch
@@ -312,12 +317,20 @@ class EventProducer:
     def _log_matrix_changes(self) -> None:
         """Log the changes in the matrix since the last comparison, without yielding to the event loop."""
         now, outages = time.monotonic(), self._view.outages()
-        cause_events = self._causes.update(outages, self._view.san_outages.unknown_links(), now)
+        cause_events = self._cause_events(outages, now)
         drafts, totals = self._matrix.collect(now, outages)
         for kind in _MATRIX_KINDS:
             self._log_drafts(kind, drafts[kind], totals.get(kind))
         for kind, (message, fields) in cause_events[: limit("events_at_once")]:
             self._events.append(kind, message, **fields)
+
+    def _cause_events(self, outages: Outages, now: float) -> list[tuple[str, EventDraft]]:
+        if self._open_outages:
+            have_all_reported = all(state in (Freshness.FRESH, Freshness.LEFT) for state in self._view.freshness_by_node().values())
+            if not have_all_reported and self._open_outages.is_early(now):
+                return []
+            self._causes.resume(self._open_outages.pop_known(outages, self._view.san(), have_all_reported=have_all_reported), now)
+        return self._causes.update(outages, self._view.san_outages.unknown_links(), now)
 
     # -- logging ------------------------------------------------------------------------------------------------------
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from agent.cluster.events.open_outages import REPORT_WAIT_SECONDS
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
 from tests.agent.cluster.san.setups.nodes import VirtualNode, VirtualNodes, virtual_nodes
 
@@ -80,6 +81,46 @@ def test_a_lun_in_use_through_one_path_is_named_until_the_use_ends(cluster: Virt
     cluster.wait_for("an event is logged", lambda: f"n2 uses {LUN_B} through one path" in run(n1, "events")[1])
     n2.luns.write_text(original)
     cluster.wait_for("the cluster is healthy", lambda: run(n1, "check")[0] == 0)
+
+
+def outage_events(node: VirtualNode) -> list[tuple[str, bool]]:
+    events = node.get("/v1/events?limit=1000")["events"]
+    return [(event["kind"], event["planned"]) for event in events if event["kind"].startswith("cause-")]
+
+
+def change_port(nodes: list[VirtualNode], verb: str) -> None:
+    for node in nodes:
+        node.ask_host(f"{verb} path sda")
+        node.ask_host(f"{verb} path sdc")
+
+
+def test_a_planned_outage_begins_once_and_ends_although_the_agent_restarts(three: VirtualNodes) -> None:
+    n1 = three.nodes[0]
+    three.wait(REPORT_WAIT_SECONDS)
+    assert run(n1, "san maintenance 50:01:43:80:24:2b:01:01 on --even-if-unsafe")[0] == 0
+    change_port(three.nodes, "fail")
+    three.wait_for("the outage is logged", lambda: outage_events(n1))
+    n1.stop()
+    n1.start_agent()
+    three.wait(2 * REPORT_WAIT_SECONDS)
+    assert outage_events(n1) == [("cause-began", True)]
+    n1.stop()
+    change_port(three.nodes, "reinstate")
+    n1.start_agent()
+    three.wait(2 * REPORT_WAIT_SECONDS)
+    assert outage_events(n1) == [("cause-began", True), ("cause-ended", True)]
+
+
+def test_the_maintenance_of_a_node_does_not_end_the_outage_of_its_port(three: VirtualNodes) -> None:
+    n1, n2, _ = three.nodes
+    three.wait(REPORT_WAIT_SECONDS)
+    change_port([n2], "fail")
+    three.wait_for("the outage is logged", lambda: outage_events(n1))
+    assert run(n1, "node maintenance n2 on")[0] == 0
+    three.wait(REPORT_WAIT_SECONDS)
+    assert outage_events(n1) == [("cause-began", False)]
+    change_port([n2], "reinstate")
+    three.wait_for("the outage ends", lambda: outage_events(n1)[1:] == [("cause-ended", False)])
 
 
 def test_a_dead_array_port_is_one_event_and_can_be_put_into_maintenance(three: VirtualNodes) -> None:

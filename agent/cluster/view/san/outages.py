@@ -102,12 +102,17 @@ class SanOutages:
         return self._cached[4]
 
     def unknown_links(self) -> Callable[[tuple[str, str, str]], bool]:
-        """Return a test of whether a link is still expected, but no node reports its state. Use it without yielding to the event loop."""
+        """Return a test of whether a link is still expected, but no node reports its state. Use it without yielding to the event loop.
+
+        A down link of a node in maintenance counts as unknown: it belongs to no cause, but has not recovered either.
+        """
         san = cache(self._view.san)  # each snapshot visits all nodes, and a healthy cluster needs none
 
         def is_unknown(link: tuple[str, str, str]) -> bool:
             status = san().links.get(Link(*link))
-            return status is not None and status.state is LinkState.UNKNOWN
+            if status is None or status.state is LinkState.UP:
+                return False
+            return status.state is LinkState.UNKNOWN or san().nodes[link[0]].maintenance
 
         return is_unknown
 

@@ -5,6 +5,7 @@ from collections.abc import Collection
 from agent.cluster.diagnosis.outages import Outage, Outages
 from agent.cluster.events.cause_events import BEGAN, CHANGED, ENDED, SETTLE_SECONDS, CauseEvents
 from agent.cluster.events.flap_damping import FLAP_CHANGES
+from agent.cluster.events.open_outages import OpenOutages
 
 
 def outage(name: str, nodes: str = "123", ports: str = "ab") -> Outage:
@@ -58,3 +59,12 @@ def test_a_node_that_was_unreachable_is_no_new_failure() -> None:
     log = Log()
     log.after(FABRIC)
     assert log.after(outage("fabric", nodes="12"), silent="3") == log.after(silent="123") == log.after(FABRIC) == []
+
+
+def test_an_outage_that_has_spread_is_open_only_under_its_last_id() -> None:
+    causes, history = CauseEvents(), []
+    for step, current in enumerate([[HOST_1]] * 2 + [[FABRIC]] * 2 + [[]]):
+        events = causes.update(Outages(current), lambda _: False, step * SETTLE_SECONDS)
+        history += [{"kind": kind, **draft.fields} for kind, draft in events]
+    assert [event["kind"] for event in history] == [BEGAN, CHANGED, ENDED]
+    assert OpenOutages(history[:2]) and not OpenOutages(history)
