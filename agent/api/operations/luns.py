@@ -10,6 +10,7 @@ import msgspec
 from msgspec import UNSET, Meta
 from starlette.requests import Request
 
+from agent.api.operations.search import with_search_hint
 from agent.api.requests import JsonResponse, ReasonText, body_as, json_response, query_flag, untyped_response
 from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
 from agent.cluster.diagnosis.cluster import resource_findings
@@ -168,7 +169,8 @@ async def get_lun(node: Node, request: Request) -> JsonResponse[LunDetailsJson |
             raise UsageError(message, code="not-found", hint="Run `pathmesh lun scan` for the reason and the next step")
         row = Row(MULTIPATH_MAP, wwid, RollUp.UNUSED, {})
     if row is None:
-        raise lun_names(view).not_found_error(request.path_params["wwid"], may_be_new=True)
+        text = request.path_params["wwid"]
+        raise await with_search_hint(node, text, lun_names(view).not_found_error(text, may_be_new=True))
     own = [problem for problem in resource_findings(evidence) if problem.about is not Subject.STORAGE]
     findings = group_findings(own, str if kind == NVME_SUBSYSTEM else lambda _: "", evidence.aliases, evidence.node_count)
     findings += lun_drift(view, row) if kind == MULTIPATH_MAP else ()

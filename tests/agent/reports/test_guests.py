@@ -3,6 +3,7 @@
 import json
 from dataclasses import dataclass, field
 from unittest.mock import patch
+from urllib.parse import urlencode
 
 import pytest
 
@@ -146,6 +147,23 @@ def test_a_doubtful_node_gives_no_yes_as_a_source_or_a_target(site, fault, monke
     assert {gap["node"] for gap in listing["gaps"]} == {"n2"}
 
 
+def test_a_guest_its_volume_and_a_removed_device_are_found_with_their_node(site):
+    def found(text):
+        return [(hit["alias"], hit["by"]) for hit in site.cluster.get(f"/v1/search?{urlencode({'q': text})}")["luns"]]
+
+    for text in ("102 n1", "n1 db1", "VM 102 (db1) on n1", "vm-102-disk-0"):
+        assert found(text) == [("vm-01", "guest")], text
+    assert found("db1 n2") == []
+    assert found("data/vm-102-disk-0") == [("vm-01", "volume")]
+    device = site.hosts.device(1, site.hosts.links("n2")[0])
+    site.hosts.fail("n2-hba0", vanish=True)
+    site.change()
+    assert found(f"{device} n2") == [("vm-02", "removed-device")]
+    assert found(f"{device} n1") == [("vm-02", "device")]
+    refusal = " ".join(site.run("lun", "show", f"{device} n2", check=False).stderr.split())
+    assert f"vm-02 (removed device {device} on n2). Run `pathmesh lun show vm-02`" in refusal
+
+
 def test_equal_names_are_refused_and_maintenance_hides_no_problem(site):
     site.hosts.fail("n1-hba0")
     site.change({"n2/vm-02": 'guest = [{id = 201, name = "db1"}]'})
@@ -154,6 +172,8 @@ def test_equal_names_are_refused_and_maintenance_hides_no_problem(site):
     assert "host port" in site.run("guest", "show", "102").stdout
     site.run("node", "maintenance", "n1", "on")
     assert "path-failed" in site.run("guest", "show", "102").stdout
+    [finding] = site.cluster.get("/v1/guests/102")["findings"]
+    assert "on n1 has no link" in finding["hint"], "the step still follows from the reason"
     assert site.answer() == ("yes", "")
     assert site.answer("201") == ("no", "n1 is in maintenance; vm-02: degraded")
 

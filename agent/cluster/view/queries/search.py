@@ -1,4 +1,4 @@
-"""Search for LUNs by name, WWID, former name, device, serial number, port, guest or part of the SAN.
+"""Search for LUNs by name, WWID, former name, device, serial number, port, logical volume, guest or part of the SAN.
 
 `apply.config.lun_names` resolves a name to the one LUN that a command acts on. This module returns all matches, including partial ones.
 """
@@ -14,6 +14,7 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import NAMED_KINDS
 from agent.cluster.view.queries.guests import RunningGuest, running_guests
+from agent.cluster.view.queries.volume_search import luns_of_volume, owner_of, split_volume
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.responses.guests import RunningGuestJson
 from apply.cells.multipath_map import MapDetail, MapMeasures
@@ -24,10 +25,14 @@ from store.document import WWID_PREFIX, Document
 from store.health.cells import NVME_SUBSYSTEM, CellView
 from store.health.detail import read_detail
 
-MatchField = Literal["name", "wwid", "former", "device", "serial", "port", "guest", "part", "near"]
+MatchField = Literal["name", "wwid", "former", "device", "removed-device", "serial", "port", "volume", "guest", "part", "near"]
 
 _DIRECTORY = re.compile(r"^(?:/dev/disk/by-id/dm-name-|/dev/mapper/|/dev/|dm-name-)")
 _DEVICE = re.compile(r"(sd[a-z]+)\d*|dm-\d+|nvme[\dcn]+")
+_DEVICE_NUMBER = re.compile(r"([0-9]{1,3}):([0-9]{1,7})")
+_SCSI_DISK_MAJORS = (8, *range(65, 72), *range(128, 136))
+_DM_MAJORS = range(240, 255)
+"""The kernel gives device-mapper one of these numbers at boot. Nodes do not report which."""
 _NUMBER = re.compile(r"(?:0x|naa\.|eui\.)?([0-9a-f]+(?:[:\- ][0-9a-f]+)*)")
 _ADDRESS = re.compile(r"\d+(?:\.\d+){3}")
 _MIN_SUBSTRING = 4
@@ -70,6 +75,7 @@ class _Query:
 
     def __init__(self, text: str) -> None:
         self.word = PARTITION.sub("", _DIRECTORY.sub("", strip_decoration(text).lower()))
+        self.word = _device_with_number(self.word) or self.word
         parsed = interpret_wwid(text)
         self.wwids, self.misread = parsed.wwids, parsed.suggestions
         number, device = _NUMBER.fullmatch(self.word), _DEVICE.fullmatch(self.word)
@@ -83,28 +89,68 @@ class _Query:
         self.matches: Callable[[str], bool] = cache(lambda whole: self._parts.search(whole.lower()) is not None)
 
 
+def _device_with_number(word: str) -> str:
+    """Return the name of the disk or the map that `MAJOR:MINOR` denotes, or an empty string. See the kernel's `devices.txt`."""
+    match = _DEVICE_NUMBER.fullmatch(word)
+    major, minor = map(int, match.groups()) if match else (0, 0)
+    if major in _DM_MAJORS:
+        return f"dm-{minor}"
+    if major not in _SCSI_DISK_MAJORS:
+        return ""
+    # Each major has 16 disks in turn, with 16 minors each. After 256 disks, the majors repeat with higher minors.
+    number = (minor & ~0xFF) + 16 * _SCSI_DISK_MAJORS.index(major) + (minor & 0xFF) // 16 + 1
+    letters = ""
+    while number:
+        number, letter = divmod(number - 1, 26)
+        letters = chr(ord("a") + letter) + letters
+    return f"sd{letters}"
+
+
 def _alternation(parts: Collection[str]) -> str:
     return "|".join(map(re.escape, parts)) or "(?!)"
 
 
 def search(text: str, document: Document, former: Mapping[str, Collection[str]], cells: ReportedCells, san: San) -> SearchJson:
-    """Return the matching LUNs, guests and parts. This function may read every cell, so call it in a worker thread."""
-    phrase = " ".join(text.lower().split())
-    guests, parts = _search_guests(phrase, cells, san), _search_parts(phrase, san)
-    indirect: list[tuple[Collection[str], MatchField, str]] = [(guest.luns, "guest", guest.label) for guest in guests]
+    """Return the matching LUNs, guests and parts. This function may read every cell, so call it in a worker thread.
+
+    A node's name in the text (`sdb n2`) restricts devices, ports, volumes and guests to that node.
+    """
+    rest, nodes = _split_nodes(text, cells.node_names())
+    whole, phrase = " ".join(text.lower().split()), rest.lower()
+    group, volume = split_volume(phrase)
+    guests = _search_guests(phrase, owner_of(volume), nodes, cells, san)
+    parts = _search_parts(whole, san)
+    if nodes and not parts:
+        parts = [part for part in _search_parts(phrase, san) if part.node in (None, *nodes)]
+    volumes = {match for node in nodes or cells.node_names() for match in luns_of_volume(group, volume, cells, node)}
+    indirect: list[tuple[Collection[str], MatchField, str]] = [([wwid], "volume", name) for wwid, name in sorted(volumes)]
+    indirect += [(guest.luns, "guest", guest.label) for guest in guests]
     indirect += [(part.luns, "part", part.name) for part in parts]
     subsystems = {wwid: nqn for node in san.nodes.values() for wwid, nqn in node.subsystems.items()}
     indirect = [([subsystems.get(wwid, wwid) for wwid in luns], by, name) for luns, by, name in indirect]  # the rows of namespaces
-    return {"luns": _search_luns(text, document, former, cells, indirect), "guests": [guest.json() for guest in guests], "parts": parts}
+    luns = _search_luns(_Query(rest), nodes, document, former, cells, indirect)
+    return {"luns": luns, "guests": [guest.json() for guest in guests], "parts": parts}
+
+
+def _split_nodes(text: str, members: Sequence[str]) -> tuple[str, list[str]]:
+    """Return the text without the names of nodes, and those nodes. A text of one word names no node."""
+    words = text.split()
+    nodes = [node for node in members if node in words] if len(words) > 1 else []
+    dropped = {*nodes, "on"} if nodes else set()  # as in `VM 102 (db1) on n2`
+    return " ".join(word for word in words if word not in dropped), nodes
 
 
 def _is_part_of(phrase: str, name: str) -> bool:
     return len(phrase) > 1 and phrase in name.lower()
 
 
-def _search_guests(phrase: str, cells: ReportedCells, san: San) -> list[RunningGuest]:
-    guests = running_guests(cells, {name for name, node in san.nodes.items() if node.fresh})
-    matches = [guest for guest in guests if guest.is_called(phrase) or _is_part_of(phrase, guest.guest.name or "")]
+def _search_guests(phrase: str, owner: str, nodes: Collection[str], cells: ReportedCells, san: San) -> list[RunningGuest]:
+    """Return the guests that the phrase names. `owner` is the ID of the guest whose volume it names."""
+    matches = []
+    for guest in running_guests(cells, {name for name, node in san.nodes.items() if node.fresh}):
+        is_named = guest.is_called(phrase) or _is_part_of(phrase, guest.guest.name or "") or owner == str(guest.guest.id)
+        if is_named and (not nodes or guest.node in nodes):
+            matches.append(guest)
     return sorted(matches, key=lambda guest: not guest.is_called(phrase))
 
 
@@ -124,7 +170,8 @@ def _search_parts(phrase: str, san: San) -> list[PartHit]:
 
 
 def _search_luns(
-    text: str,
+    query: _Query,
+    nodes: Sequence[str],
     document: Document,
     former: Mapping[str, Collection[str]],
     cells: ReportedCells,
@@ -132,12 +179,9 @@ def _search_luns(
 ) -> list[Hit]:
     """Return the matching LUNs, exact matches first. If none match, return the closest one, assuming a typo.
 
-    `former` contains earlier names by WWID. A node name in the text (`sdb n2`) restricts devices and ports to that node.
-    `indirect` has the LUNs of each matching guest and part.
+    `former` contains earlier names by WWID. `indirect` has the LUNs of each matching volume, guest and part.
     """
-    words, members = text.split(), cells.node_names()
-    nodes = [node for node in members if node in words] if len(words) > 1 else []
-    query = _Query(" ".join(word for word in words if word not in nodes))
+    members = cells.node_names()
     if not query.word:
         return []
     aliases = {key.removeprefix(WWID_PREFIX): options.get("alias") for key, options in document.items() if key.startswith(WWID_PREFIX)}
@@ -194,7 +238,18 @@ def _nearest(query: _Query, wwids: set[str], candidates: Mapping[str, str]) -> s
     return WwidDigits(wwids).contained_in(query.word) or closest_name(query.word, candidates)
 
 
-def _node_matches(query: _Query, cells: ReportedCells, node: str) -> Iterator[tuple[str, MatchField, str]]:
+def _node_matches(query: _Query, cells: ReportedCells, node: str) -> list[tuple[str, MatchField, str]]:
+    """Return the matches on one node. A removed device counts only until another disk gets its name."""
+    return list(_present_matches(query, cells, node)) or list(_removed_devices(query, cells, node))
+
+
+def _removed_devices(query: _Query, cells: ReportedCells, node: str) -> Iterator[tuple[str, MatchField, str]]:
+    """Yield the maps that still list such a device. A node keeps the name of a lost path until another device of the map changes."""
+    for wwid, cell in cells.maps(node).cells.items() if query.devices else ():
+        yield from ((wwid, "removed-device", name) for name in query.devices.intersection(cell.devices.names))
+
+
+def _present_matches(query: _Query, cells: ReportedCells, node: str) -> Iterator[tuple[str, MatchField, str]]:
     for lun in cells.visible_luns(node):
         yield from ((lun.wwid, "device", name) for name in (lun.devs or "").split() if name in query.devices)
     for kind in KINDS_WITH_PATHS:
