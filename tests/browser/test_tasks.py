@@ -86,6 +86,10 @@ def test_a_rescan_leads_to_adding_the_lun(nodes: list[Node], visit: Any, axe: An
     expect(page.locator(f".seen tr[data-wwid='{NEW}'] input[type=checkbox]")).to_be_checked()
     page.locator(".seen button.primary").click()
     expect(page.locator(".seen tbody tr")).to_have_count(0)
+    nodes[0].run("lun", "add", NEW)
+    open_panel(page, "tasks")
+    expect(task.locator(".task-message")).to_contain_text("1 found LUN has since been added to the configuration.")
+    expect(task.locator(".found-luns")).to_be_hidden()
 
 
 def test_pvresize_ignores_a_node_only_after_consent(nodes: list[Node], visit: Any, axe: Any) -> None:

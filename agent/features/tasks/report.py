@@ -11,7 +11,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.queries.retired_luns import has_current_maps, has_map, retired_luns_on
 from agent.cluster.view.time_format import format_timestamp
-from agent.features.tasks.summary import RETIRED_AGAIN, Summary, found_again, paths_are_back, repeat_command, summarize
+from agent.features.tasks.summary import RETIRED_AGAIN, Summary, added_since, found_again, paths_are_back, repeat_command, summarize
 from agent.host.tasks.history import DONE_BEFORE_RESTORE, reports_lun_added
 from agent.host.tasks.rules import is_expired, known_age
 from agent.responses.tasks import FoundLunJson, TaskJson, TaskNodeJson
@@ -180,6 +180,9 @@ def build_report(
     # A restored node has lost the result of its scan, which must not count as 0 paths.
     scanned = [node["node"] for node in nodes if node["state"] == StepState.DONE and node["code"] != TASK_DONE_BEFORE_RESTORE]
     luns = _found_luns({name: reports[name].progress for name in scanned}, configured)
+    found = {lun.wwid for name in scanned for lun in reports[name].progress.found}
+    if added := found.intersection(configured):  # the nodes' results still count these LUNs
+        summary = summary._replace(message=f"{summary.message} {added_since(len(added))}")
     new_luns = [lun["wwid"] for lun in luns if not lun["retired"]]
     hint = as_advice(summary.hint)
     if new_luns and not hint:

@@ -9,7 +9,7 @@ from apply.tasks.task import Operation, Task
 from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_MANUAL, PVRESIZE_TOO_LATE, SCAN_INCOMPLETE
 from store.codes.retire import RETIRE_DEVICES_KEPT, RETIRE_NUMBER_REUSED
 from store.codes.tasks import TASK_DONE_BEFORE_RESTORE
-from store.errors import abbreviate_list, format_precise_size, list_nodes
+from store.errors import abbreviate_list, amount, format_precise_size, list_nodes
 from store.shell import shell_command
 
 RETIRED_EVERYWHERE = "Retired on all nodes. You can now unmap it on the array."
@@ -56,6 +56,11 @@ def found_again(task: Task, nodes: Sequence[str], node_count: int) -> Summary:
     """Describe a completed retirement whose devices a later scan has brought back on these nodes."""
     message = f"The LUN was retired, but a later scan has found it again on {list_nodes(nodes, node_count, _MAX_NAMED)}."
     return Summary(message, f"Run `{shell_command('pathmesh', 'lun', 'retire', task.wwid)}` again before you unmap the LUN")
+
+
+def added_since(count: int) -> str:
+    """Return the sentence about the LUNs that a scan has found, and that its report does not list because they are configured."""
+    return f"{amount(count, 'found LUN')} {'has' if count == 1 else 'have'} since been added to the configuration."
 
 
 def paths_are_back(task: Task, nodes: Sequence[str], node_count: int) -> str:

@@ -2,7 +2,6 @@
 
 import { attr, h, isolated, syncChildren, text } from "../dom.js";
 import { compare, formatSize, t } from "../strings.js";
-import { isActive } from "./labels.js";
 
 /** The Configuration panel lists no more discovered LUNs than this at a time. */
 const MAX_ROWS = 200;
@@ -24,9 +23,9 @@ export class FoundLuns {
   update(task) {
     const shown = task.luns.slice(0, MAX_ROWS);
     const addable = shown.filter(({ retired }) => !retired).map(({ wwid }) => wwid);
-    this.element.hidden = task.operation !== "rescan" || (shown.length === 0 && (isActive(task) || !task.nodes.some(({ state }) => state === "done")));
-    text(this.title, shown.length ? t("tasks.found", { n: task.luns.length }) : t("tasks.found.none"));
-    this.table.hidden = shown.length === 0;
+    // An empty list does not mean that nothing was found: it lacks namespaces, and the LUNs that have been added since.
+    this.element.hidden = shown.length === 0;
+    text(this.title, t("tasks.found", { n: task.luns.length }));
     syncChildren(this.body, shown, ({ wwid }) => wwid, createRow, paintRow);
     this.omitted.hidden = shown.length === task.luns.length;
     text(this.omitted, t("search.more", { n: task.luns.length - shown.length }));

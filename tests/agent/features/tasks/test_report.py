@@ -91,6 +91,16 @@ def test_a_rescan_names_the_nodes_with_fewer_paths_but_not_those_that_have_not_s
     assert (lun["paths"], lun["fewer_paths"], lun["new"]) == ({"n1": 4, "n2": 2, "n3": 0}, ["n2", "n3"], True)
 
 
+def test_a_rescan_accounts_for_the_luns_that_were_added_since() -> None:
+    task = Task(id="0123abcd", operation=Operation.RESCAN, nodes=("n1", "n2"))
+    entry = TaskEntry(id=task.id, key=f"task/{task.id}", task=task, dot=Dot(b"a" * 16, 1))
+    done = NodeReport(True, "done", TaskProgress(found=[FoundLun(wwid, 4, new=True) for wwid in "ab"]))
+    for configured, listed, sentence in (("", "ab", ""), ("a", "b", "1 found LUN has"), ("abc", "", "2 found LUNs have")):
+        result = build_report(entry, {"n1": done, "n2": done}, set(configured))
+        assert [lun["wwid"] for lun in result["luns"]] == list(listed)
+        assert result["message"] == "Scanned on all nodes." + (sentence and f" {sentence} since been added to the configuration.")
+
+
 def test_a_peers_texts_are_bounded_and_commands_are_never_cut() -> None:
     progress = TaskProgress(message="x" * 10_000, notes=["note"] * 1000, commands=["true", "echo " + "x" * 10_000])
     node = report({"n1": NodeReport(True, "manual", progress), "n2": DONE})["nodes"][0]
