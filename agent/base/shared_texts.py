@@ -8,6 +8,11 @@ class SharedText(StrEnum):
 
     UNREPLICATED = "no other node has this change yet, because none is reachable. They receive it when they reconnect."
     CANCEL_UNREACHED = "the cancellation has not reached {nodes}, where the task may continue until it arrives"
+    NODE_MAINTENANCE = (
+        "the node can go offline or lose paths without an alert, and is still shown. "
+        "A running guest without a disk, and data at risk, remain errors and raise alerts"
+    )
+    PLANNED = "This is planned maintenance."
     GUESTS_RUNNING = "still running on {node}: {guests}. Maintenance does not move or stop guests"
     STILL_MOUNTED = "still mounted on {node}: {mounts}. Maintenance does not unmount file systems"
     NO_GUEST = "no running guest was found on a LUN"

@@ -6,6 +6,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlparse
 
 import pytest
+from playwright.sync_api import expect
 
 from agent.cluster.events.kinds import EVENT_KINDS
 from scripts.cluster.nodes import wait_for
@@ -73,6 +74,34 @@ def test_new_events_appear_on_top_and_existing_ones_stay(calm: Any, visit: Any, 
     finally:
         calm.ask_host(f"reinstate path {device(1, 1)}")
     page.locator(".event:has-text('vmpool-b'):has-text('on n1 is healthy')").first.wait_for()
+
+
+def test_the_events_of_a_node_and_of_a_lun_are_those_of_the_command(calm: Any, visit: Any) -> None:
+    def logged(filters: str) -> list[dict[str, Any]]:
+        return calm.get(f"/v1/events?since={start}&limit=1000&{filters}")["events"]
+
+    start = calm.get("/v1/events")["newest"]
+    page = visit(calm, "#/events?node=n1").page
+    for verb, kind in (("fail", "cause-began"), ("reinstate", "cause-ended")):
+        for lun in (0, 1):
+            calm.ask_host(f"{verb} path {device(lun, 1)}")
+        wait_for(kind, lambda kind=kind: any(event["kind"] == kind for event in logged("node=n1")))
+    for address, filters in (("node=n1", "node=n1"), ("object=vmpool-b", "lun=vmpool-b"), (f"object={device(1, 1)}+n1", "lun=vmpool-b")):
+        page.goto(f"{page.url.partition('?')[0]}?{address}")
+        for kind in ("cause-began", "cause-ended"):
+            cursor = next(event["cursor"] for event in logged(filters) if event["kind"] == kind)
+            expect(page.locator(f".event[data-cursor='{cursor}']")).to_be_visible()
+    page.get_by_label("Node", exact=True).select_option("n3")
+    expect(page.locator(".events .panel-head")).not_to_contain_text("earching")
+    expect(page.locator(f".event[data-cursor='{cursor}']")).to_have_count(0)
+
+
+def test_a_planned_outage_is_marked(cluster: Any, visit: Any) -> None:
+    answer = stored_events(2, lambda number: {"kind": "cause-began", "name": "CT0", "paths": 12, "planned": number == 2})
+    page = opened(visit, cluster.nodes[0], answer)
+    down = "12 paths through CT0 are down"
+    expect(page.locator(".event-what")).to_have_text([f"{down}. This is planned maintenance.", down])
+    expect(page.locator(".event-kind").first).to_have_attribute("data-state", "pending")
 
 
 @pytest.mark.nightly

@@ -37,6 +37,14 @@ def test_a_dead_lun_and_a_failed_port(site: tuple[Cluster, SimulatedSan], visit:
     expect(page.locator(".guest-states button")).to_have_text(["1 failed", "11 degraded"], timeout=SLOW_MS)
     expect(rows.first).to_contain_text("VM 105 (web2)")
     axe(page, "guests")
+    device = san.device(1, san.links("n3")[0])
+    for text, found in ((f"{device} n3", "VM 102"), ("vg03/root", "VM 103"), ("vm-104-disk-0", "VM 104"), ("", "VM 105")):
+        page.locator(".guest-list").get_by_role("searchbox").fill(text)
+        expect(rows).to_have_count(1 if text else 12)
+        expect(rows.first).to_contain_text(found)
+    go(page, f"#/incidents?by=lun&q={device} n3")
+    expect(page.locator(".incidents [data-incident]").filter(has_text="CT0.FC0")).to_have_count(1, timeout=SLOW_MS)
+    go(page, "#/guests")
 
     rows.first.get_by_role("link").press("Enter")
     expect(page.locator(".way-why")).to_have_text([LEFT_FABRIC, REFUSED, REFUSED, REFUSED], timeout=SLOW_MS)

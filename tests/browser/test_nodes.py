@@ -104,6 +104,7 @@ def test_maintenance_is_started_with_a_reason_and_an_end_time_and_can_be_ended(c
     switch.focus()
     page.keyboard.press("Space")
     dialog = page.locator("dialog")
+    expect(dialog).to_contain_text("A running guest without a disk, and data at risk, remain errors")
     dialog.locator("input[name=reason]").fill("new <b>HBA</b>")
     expect(dialog.locator("select[name=length] option:checked")).to_have_text("after 24 hours")
     accessible(page)

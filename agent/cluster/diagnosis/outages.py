@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from agent.base.shared_texts import SharedText
 from agent.cluster.diagnosis.cause_hints import (
     BEHIND_FAILED_PART,
     BRING_BACK,
@@ -113,7 +114,7 @@ class Outage(NamedTuple):
     @property
     def headline(self) -> str:
         """The sentences that describe the outage."""
-        return f"{self.message} This is planned maintenance." if self.planned else self.message
+        return f"{self.message} {SharedText.PLANNED}" if self.planned else self.message
 
     def for_reason(self, reason: str) -> "Outage":
         """Return the outage in words that agree with a next step that has this reason. No finding and no ID depends on a reason."""

@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping, Sequence, Set
 
 from msgspec.structs import replace
 
+from agent.base.shared_texts import SharedText
 from agent.features.incidents.faults import NO_LINKS, SeenFault
 from agent.features.incidents.mixtures import is_failed_part
 from agent.features.incidents.model import ACCESS, SILENT, Episode, Incident, Level, Step, fewest
@@ -262,7 +263,7 @@ class Course:
         if self._failed:
             sentences.append(f"I/O fails on {amount(len(self._failed), 'LUN')}.")
         if main.planned:
-            sentences.append("This is planned maintenance.")
+            sentences.append(SharedText.PLANNED)
         return " ".join(sentences)
 
 

@@ -74,7 +74,7 @@ def step_texts() -> dict[str, Text]:
 
 def title_parts() -> dict[str, Text]:
     """Return the parts from which the page builds the German title of a problem. The English title is the agent's message."""
-    parts = german_texts("san.cause.", "problem.hanging", "problem.planned")
+    parts = german_texts("san.cause.", "problem.hanging")
     del parts["san.cause.show"]
     return parts
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from agent.base.shared_texts import SharedText
 from agent.cluster.diagnosis.grouped.extent import ProblemExtent, places_of
 from agent.cluster.diagnosis.grouped.group import NO_ACCESS
 from agent.cluster.diagnosis.grouping import with_path_labels
@@ -39,7 +40,7 @@ def problem_message(problem: ProblemExtent, outage: Outage | None) -> str:
     sentences = [f"{first_sentence_of(problem).text}."]
     if outage is None:
         sentences += [_last_report_sentence(problem), _paths_sentence(problem), *_named_paths(problem)]
-        sentences.append("This is planned maintenance." if problem.group.planned else "")
+        sentences.append(SharedText.PLANNED if problem.group.planned else "")
     return _joined(*sentences, _io_sentence(problem))
 
 

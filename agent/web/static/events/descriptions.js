@@ -8,6 +8,7 @@ import { pathLabel } from "../san/names.js";
 import { codeText, compare, formatNumber, t, templateOf, tOr } from "../strings.js";
 import kinds from "../strings/events.js";
 import { taskStateLabel, taskTitle } from "../tasks/labels.js";
+import { isPlannedOutage } from "./query.js";
 
 const MAX_PATHS_SHOWN = 4;
 const MAX_NODES_SHOWN = 4;
@@ -20,6 +21,7 @@ export const kindName = (kind) => tOr(`event-name.${kind}`, kind);
 export function describeEvent(event, names) {
   const [required, format] = Object.hasOwn(FORMATTERS, event.kind) ? FORMATTERS[event.kind] : [{}, fromTemplate];
   const words = Object.entries(required).every(([name, isValid]) => isValid(event[name])) ? format(event, names) : null;
+  if (words !== null && isPlannedOutage(event)) return { words: `${words}. ${t("shared.planned")}`, localized: true };
   return { words: words ?? String(event.message ?? ""), localized: words !== null };
 }
 

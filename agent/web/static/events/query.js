@@ -37,18 +37,17 @@ export function objectsOf(event) {
 }
 
 /**
- * Return a predicate for the events that match a query. Every search word must occur in the event.
+ * Return a predicate for the events that match a query. Every search word must occur in the event. The agent filters by node.
  *
  * `nameOf` returns a LUN's name, `textOf` returns an event's displayed text, and `matchesWwid` returns whether a WWID matches the object
  * filter.
  */
-export function eventFilter({ kind, node, object, text }, nameOf, textOf, matchesWwid) {
+export function eventFilter({ kind, object, text }, nameOf, textOf, matchesWwid) {
   const kinds = kind && new Set(Object.hasOwn(GROUPS, kind) ? GROUPS[kind] : [kind]);
   const objectText = object.trim().toLowerCase();
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   return (event) => {
     if (kinds && !kinds.has(event.kind) && !(event.kind === "more" && kinds.has(event.of))) return false;
-    if (node && event.node !== node && event.author !== node) return false;
     if (objectText && !objectsOf(event).some(({ type, id }) => matchesWwid(id.replace(/^wwid\//, "")) || searchNames(type, id, nameOf).some((name) => name.includes(objectText)))) return false;
     if (!words.length) return true;
     const haystack = [event.kind, event.message, textOf(event), nodeOf(event)].join("\n").toLowerCase();
@@ -62,8 +61,12 @@ function searchNames(type, id, nameOf) {
   return [id, ...(wwid === null ? [] : [nameOf(wwid)])].map((name) => name.toLowerCase());
 }
 
+/** Return whether an event reports down paths that a maintenance explains. */
+export const isPlannedOutage = ({ kind, planned }) => planned === true && kind !== "cause-ended";
+
 /** Return the state whose visual style an event uses. */
-export function eventStyle({ kind, after, state, states, flapping }) {
+export function eventStyle({ kind, after, state, states, flapping, planned }) {
+  if (isPlannedOutage({ kind, planned })) return "pending";
   if (kind === "task-step" || kind === "task-finished") return taskStyle(state);
   if (kind === "cells") return Object.keys(states ?? {})[0] ?? "unknown";
   return { "path-lost": "lost", "path-failed": "degraded", "path-back": "healthy",

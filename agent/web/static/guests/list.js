@@ -6,6 +6,7 @@ import { createLoader } from "../loaders.js";
 import { stateLabel } from "../multipath/cells.js";
 import { guestLabel } from "../multipath/guests.js";
 import { compare, formatNumber, t } from "../strings.js";
+import { LunSearch } from "../widgets/lun_search.js";
 import { RovingTabindex } from "../widgets/roving_tabindex.js";
 import { abbreviated, gapItems, guestKey, stateRank, stateView } from "./parts.js";
 
@@ -30,6 +31,7 @@ export class GuestList {
     this.summary = h("p", { class: "muted", role: "status", hidden: true }, t("multipath.loading"));
     this.search = h("input", { type: "search", class: "search", placeholder: t("guests.search"), "aria-label": t("guests.search"), autocomplete: "off", spellcheck: "false" });
     this.search.addEventListener("input", () => this.#setQuery({ q: this.search.value.trim() }));
+    this.lunSearch = new LunSearch(app, this.search, () => this.#paint());
     this.states = h("div", { class: "guest-states", role: "group", "aria-label": t("guests.by-state") });
     this.controls = h("div", { class: "row-of-controls", role: "search", "aria-label": t("nav.guests"), hidden: true }, this.search, this.states);
     this.gaps = h("details", { class: "guest-gaps", hidden: true }, h("summary"), h("ul"));
@@ -52,6 +54,7 @@ export class GuestList {
   show({ q = "", state = "" }) {
     this.element.hidden = this.summary.hidden = false;
     this.search.value = q;
+    this.lunSearch.follow();
     this.#query = { q, state };
     this.#paint();
     this.load();
@@ -90,7 +93,10 @@ export class GuestList {
     if (this.#guests === null) return;
     const [guests, { q, state }] = [this.#guests, this.#query];
     const words = q.toLowerCase().split(/\s+/).filter(Boolean);
-    const matching = guests.filter((guest) => (!state || guest.state === state) && matches(guest, words));
+    const named = guests.filter((guest) => matches(guest, words));
+    // The agent's search also finds the other guests on the LUNs of a named guest.
+    const found = named.length > 0 ? named : guests.filter((guest) => this.lunSearch.matchesGuest(guest));
+    const matching = found.filter((guest) => !state || guest.state === state);
     const counts = t("guests.summary", { n: guests.length, nodes: t("san.count.node", { n: new Set(guests.map(({ node }) => node)).size }) });
     text(this.summary, [guests.length > 0 && counts, matching.length < guests.length && t("guests.matching", { n: matching.length })].filter(Boolean).join(" · "));
     this.controls.hidden = guests.length === 0;

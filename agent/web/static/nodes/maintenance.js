@@ -47,7 +47,7 @@ export class MaintenanceSwitch {
     const { elements, collect } = maintenanceFields();
     const confirmed = await dialog({
       title: t("nodes.maintenance.title", { node: this.#node }),
-      content: [h("p", {}, t("nodes.maintenance.what")), ...elements],
+      content: [h("p", {}, t("shared.node-maintenance")), ...elements],
       action: t("nodes.maintenance.begin"),
       cancel: t("shell.cancel"),
       collect,

@@ -6,6 +6,7 @@ import { describeEvent, describeProgress, kindName } from "../events/description
 import { trackEditProgress, withoutSteps } from "../events/edit_progress.js";
 import { EventLog } from "../events/log.js";
 import { eventFilter, eventStyle, formatQuery, GROUPS, hasFilters, nodeOf, objectsOf, parseQuery } from "../events/query.js";
+import { EventSelection } from "../events/selection.js";
 import { keyName, shortEditId } from "../history/labels.js";
 import { lunNames } from "../lun_names.js";
 import { followLabels } from "../san/names.js";
@@ -25,6 +26,7 @@ class Events {
   #app;
   #names;
   #log;
+  #selection;
   #query = parseQuery({});
   #limit = PAGE_SIZE;
   #visible = false;
@@ -36,6 +38,7 @@ class Events {
     this.#app = app;
     this.#names = lunNames(app);
     this.#log = new EventLog(app.live, (error) => app.showError(error));
+    this.#selection = new EventSelection(app, () => this.#paint(), () => this.#visible);
     this.#build(root);
     this.#log.on("changed", () => this.#paint());
     this.#log.on("read", () => this.#search());
@@ -57,7 +60,6 @@ class Events {
     this.text.value = this.#query.text;
     this.#limit = PAGE_SIZE;
     this.#syncControls();
-    this.#paint();
     this.#search();
   }
 
@@ -81,7 +83,7 @@ class Events {
     const list = uniqueId("objects");
     this.objects = h("datalist", { id: list });
     this.object = this.#searchField("object", t("events.object"), { list });
-    this.lunSearch = new LunSearch(this.#app, this.object, () => this.#paint(), { all: true });
+    this.lunSearch = new LunSearch(this.#app, this.object, () => this.#select(), { all: true });
     this.text = this.#searchField("text", t("events.text"));
     this.reset = button(t("events.reset"), () => this.#setQuery(parseQuery({})), { class: "quiet", hidden: true });
     this.pauseButton = button(t("events.hold"), () => this.#togglePause(), { "aria-pressed": "false" });
@@ -130,14 +132,19 @@ class Events {
     this.#limit = PAGE_SIZE;
     this.#syncControls();
     if (!hasFilters(this.#query)) this.object.value = this.text.value = "";
-    this.#paint();
     this.#search();
   }
 
   /** Load the agent's whole log if a filter is active, so that the search covers all retained events. */
   #search() {
     this.lunSearch.follow();
+    this.#select();
     if (this.#visible && hasFilters(this.#query) && this.#log.loaded) this.#log.loadAll();
+  }
+
+  #select() {
+    this.#selection.select({ node: this.#query.node, lun: this.lunSearch.lun });
+    this.#paint();
   }
 
   #showOlder() {
@@ -157,8 +164,10 @@ class Events {
   #paint() {
     if (!this.#visible || !this.#log.loaded) return;
     const all = this.#log.list();
-    const matches = eventFilter(this.#query, (wwid) => this.#names.of(wwid), (event) => describeEvent(event, this.#names).words, this.lunSearch.matchesWwid);
-    const matching = all.filter(matches);
+    const query = this.lunSearch.lun ? { ...this.#query, object: "" } : this.#query;
+    const reading = this.#log.reading || this.#selection.reading;
+    const matches = eventFilter(query, (wwid) => this.#names.of(wwid), (event) => describeEvent(event, this.#names).words, this.lunSearch.matchesWwid);
+    const matching = all.filter((event) => this.#selection.has(event) && matches(event));
     const isDue = ({ cursor }) => this.#pausedAt === null || cursor <= this.#pausedAt;
     const due = all.filter(isDue);
     const foldedByCursor = new Map([...trackEditProgress(due), ...trackSymptoms(due)]);
@@ -170,13 +179,13 @@ class Events {
     });
     this.list.hidden = shown.length === 0;
     this.empty.hidden = shown.length > 0;
-    text(this.empty, t(this.#log.reading ? "events.searching" : hasFilters(this.#query) ? "events.none-fits" : "events.none"));
+    text(this.empty, t(reading ? "events.searching" : hasFilters(this.#query) ? "events.none-fits" : "events.none"));
     this.more.hidden = shown.length <= this.#limit && this.#log.complete;
     this.more.disabled = this.#log.reading;
     text(this.pauseButton, this.#pausedAt === null ? t("events.hold") : waiting ? t("events.go-on-new", { n: waiting }) : t("events.go-on"));
     const parts = [t(this.#log.complete ? "events.summary" : "events.summary-newest", { n: all.length })];
     if (hasFilters(this.#query)) parts.push(t("events.found", { n: matching.length }));
-    if (this.#log.reading) parts.push(t("events.searching"));
+    if (reading) parts.push(t("events.searching"));
     text(this.summary, parts.join(" · "));
     this.#suggest(all);
   }

@@ -7,6 +7,7 @@ import { unobservedText } from "../incidents/labels.js";
 import { Timeline } from "../incidents/timeline.js";
 import { createLoader, throttle } from "../loaders.js";
 import { formatTime, t } from "../strings.js";
+import { LunSearch } from "../widgets/lun_search.js";
 
 const HOUR_MS = 3600_000;
 const RANGE_HOURS = { hour: 1, day: 24, week: 7 * 24, month: 30 * 24, year: 365 * 24 };
@@ -47,6 +48,7 @@ class Incidents {
   show({ range, until = "", by, q = "", id = "" }) {
     this.#visible = true;
     this.search.value = q;
+    this.lunSearch.follow();
     this.#setQuery({ range: Object.hasOwn(RANGE_HOURS, range) ? range : "", until: Date.parse(until) > 0 ? until : "", by: FILTERS.includes(by) ? by : FILTERS[0], q, id });
   }
 
@@ -64,6 +66,7 @@ class Incidents {
       clearTimeout(this.#debounceTimer);
       this.#debounceTimer = setTimeout(() => this.#setQuery({ q: this.search.value.trim() }), DEBOUNCE_MS);
     });
+    this.lunSearch = new LunSearch(this.#app, this.search, () => this.#query.by === "lun" && this.#load());
     this.ranges = Object.keys(RANGE_HOURS).map((range) => button(t(`incidents.range.${range}`), () => this.#zoom(range), { "data-range": range }));
     this.later = button("›", () => this.#shift(1), { "aria-label": t("incidents.later") });
     this.timeline = new Timeline((id) => this.#select(id));
@@ -112,7 +115,7 @@ class Incidents {
     const query = this.#query;
     const parameters = new URLSearchParams({ since: new Date(this.#endMs - lengthMs(query.range)).toISOString(), limit: MAX_INCIDENTS });
     if (query.until) parameters.set("until", new Date(this.#endMs).toISOString());
-    if (query.q) parameters.set(query.by, query.q);
+    if (query.q) parameters.set(query.by, (query.by === "lun" && this.lunSearch.lun) || query.q);
     const response = await get(`/v1/incidents?${parameters}`);
     if (query !== this.#query) return;
     this.#response = response;

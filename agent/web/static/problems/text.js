@@ -27,7 +27,7 @@ export function describeProblem(problem, cause, parts) {
 function translate(problem, cause, parts) {
   const title = cause ? parts && translateCause(cause, parts, problem) : codeTitle(problem);
   if (!title) return null;
-  return [title, cause?.maintenance && t("problem.planned"), problem.io_waits && t("problem.hanging")].filter(Boolean).join(" ");
+  return [title, cause?.maintenance && t("shared.planned"), problem.io_waits && t("problem.hanging")].filter(Boolean).join(" ");
 }
 
 function codeTitle({ code, names, count, nodes }) {

@@ -124,7 +124,7 @@ export default {
   // -- reason
 
   // -- search
-  "search.what": "You can also search by guest, part of the SAN, WWID in any format, serial number, device (sdb) or former name",
+  "search.what": "You can also search by guest, part of the SAN, WWID in any format, serial number, device (sdb or 8:16), logical volume or former name",
   "search.hits": "Matches",
   "search.more": "and {n} more",
   "search.take": "This LUN",
@@ -134,6 +134,8 @@ export default {
   "search.by.wwid": "WWID matches",
   "search.by.former": "was called {text}",
   "search.by.device": "is {text}",
+  "search.by.removed-device": "had the removed device {text}",
+  "search.by.volume": "is in the volume group {text}",
   "search.by.serial": "has the serial number {text}",
   "search.by.port": "has a path through {text}",
   "search.by.near": "similar spelling",
@@ -703,7 +705,6 @@ export default {
   "tasks.rescan.what": "Each node scans its SCSI hosts and iSCSI sessions. You can then add the new LUNs to the configuration.",
   "tasks.rescan.do": "Scan",
   "tasks.found": { one: "Found {n} LUN", other: "Found {n} LUNs" },
-  "tasks.found.none": "No new LUNs were found",
   "tasks.found.table": "Found LUNs",
   "tasks.found.fewer": "Fewer paths on {nodes}",
   "tasks.found.retired": "retired: retire it again before you unmap it",
@@ -790,7 +791,6 @@ export default {
   "nodes.maintenance.until": "until {until}",
   "nodes.maintenance.no-end": "until an admin ends it",
   "nodes.maintenance.title": "Start maintenance on {node}?",
-  "nodes.maintenance.what": "The node is still shown, but its problems are ignored: they do not degrade any LUN or raise alerts.",
   "nodes.maintenance.reason": "Reason",
   "nodes.maintenance.length": "Ends automatically",
   "nodes.maintenance.for.1h": "after an hour",

@@ -19,6 +19,8 @@ addEventListener("click", (event) => {
 }, true);
 
 export class LunSearch {
+  /** For the agent's `lun` filters: the name or the WWID of the one LUN that the text names or matches, or "". */
+  lun = "";
   #app;
   #input;
   #onChange;
@@ -27,6 +29,7 @@ export class LunSearch {
   #pastGuests;
   #text = "";
   #matches = new Set();
+  #guests = [];
   #timer = 0;
   #load;
   #unsubscribers;
@@ -60,12 +63,19 @@ export class LunSearch {
     const query = this.#input.value.trim().slice(0, MAX_QUERY_LENGTH);
     if (query === this.#text) return;
     this.#text = query;
+    this.#guests = [];
     this.#show([]);
     this.#scheduleSearch();
   }
 
   /** Whether the search text matches this LUN. */
   matchesWwid = (wwid) => this.#matches.has(wwid);
+
+  /** Whether the search text matches this guest or, if it matches no guest, one of its LUNs. */
+  matchesGuest(guest) {
+    if (this.#guests.length === 0) return guest.luns.some(this.matchesWwid);
+    return this.#guests.some(({ id, name, node }) => id === guest.id && name === guest.name && node === guest.node);
+  }
 
   close() {
     clearTimeout(this.#timer);
@@ -82,6 +92,7 @@ export class LunSearch {
     if (!query) return;
     const { luns, guests = [], parts = [] } = await get(`/v1/search?${new URLSearchParams({ q: `${query} ${this.#node}`.trim() })}`);
     if (query !== this.#text) return;
+    this.#guests = guests;
     const subjects = [...guests.map((guest) => this.#guestHit(guest)), ...parts.map((part) => this.#partHit(part))];
     // The agent finds only running guests, and a guest's number is often part of some WWID.
     const mayBeGuest = subjects.length === 0 && (luns.length === 0 || /^\d{3,9}$/.test(query));
@@ -118,7 +129,10 @@ export class LunSearch {
     this.element.hidden = subjects.length + suggestions.length === 0;
     const before = this.#matches;
     this.#matches = new Set(hits.filter(({ by }) => by !== "near").map(({ wwid }) => wwid));
-    if (before.size !== this.#matches.size || ![...before].every(this.matchesWwid)) this.#onChange();
+    const name = hits.flatMap(({ alias, wwid }) => [alias, wwid]).find((name) => name?.toLowerCase() === word);
+    const lunBefore = this.lun;
+    this.lun = name ?? (this.#matches.size === 1 ? [...this.#matches][0] : "");
+    if (this.lun !== lunBefore || before.size !== this.#matches.size || ![...before].every(this.matchesWwid)) this.#onChange();
   }
 
   #suggestionItem({ wwid, alias, configured, by, text: matchedText, label, nodes }) {
