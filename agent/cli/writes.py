@@ -9,7 +9,7 @@ import math
 import os
 import re
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial, wraps
 from http import HTTPStatus
@@ -25,6 +25,7 @@ from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit, printable_line, short_digest
 from agent.cluster.diagnosis.impact.text import running_guest_lines
 from store.codes.hints import fill_placeholders
+from store.document import ACCEPTED_PREFIX, STORAGE_PREFIX
 from store.errors import ConflictError, UsageError, abbreviate_list, amount
 from store.limits import limit
 from store.shell import shell_command
@@ -207,7 +208,7 @@ def print_write_result(console: Console, result: "WriteJson", *, subject: str = 
         console.table(header, [(dry, *row, ",".join(changed))])
     elif result["dry_run"]:
         console.diff(diff)
-        for line in running_guest_lines({entry["node"]: entry["guests"] for entry in result.get("affects") or ()}):
+        for line in _guest_lines(result):
             console.info(line)
         console.info("dry run: the configuration would change, nothing was written" if diff or changed else "dry run: nothing would change")
     elif result["edit"] is None:
@@ -222,28 +223,41 @@ def print_write_result(console: Console, result: "WriteJson", *, subject: str = 
         console.info(f"{summary} ({edit}, {label} {short_digest(digest)})")
 
 
+def _guest_lines(result: "WriteJson") -> Iterable[str]:
+    return running_guest_lines({entry["node"]: entry["guests"] for entry in result.get("affects") or ()})
+
+
+def section_name(key: str) -> str:
+    """Return a key as it is shown. That of an acceptance would suggest that it concerns the SAN."""
+    return f"acceptance {key.removeprefix(ACCEPTED_PREFIX)}" if key.startswith(ACCEPTED_PREFIX) else key
+
+
 def _describe_changes(result: "WriteJson", keys: list[str]) -> str:
     """Return a phrase such as "changed defaults; added LUN mail"."""
     names = {f"wwid/{wwid}": f"LUN {alias}" for wwid, alias in result["aliases"].items()}
     verbs = dict.fromkeys(result["added"], "added") | dict.fromkeys(result["removed"], "removed")
     names_by_verb: dict[str, list[str]] = {}
     for key in keys:
-        names_by_verb.setdefault(verbs.get(key, "changed"), []).append(names.get(key, key))
+        names_by_verb.setdefault(verbs.get(key, "changed"), []).append(names.get(key) or section_name(key))
     return "; ".join(f"{verb} {abbreviate_list(listed, 5)}" for verb, listed in names_by_verb.items())
 
 
 def preview_and_write(console: Console, write: WriteOptions, send: Callable[[WriteOptions], "_Result"], *, ask: bool = True) -> "_Result":
     """Do a dry run, list the LUNs that the write removes or changes, and then write.
 
-    On a terminal, ask for confirmation if any LUN is removed or disabled. Pass `ask=False` if the user named those LUNs explicitly.
-    Raises `click.Abort` if the user declines.
+    On a terminal, ask for confirmation if any LUN is removed or disabled, or any storage is removed.
+    Pass `ask=False` if the user named them explicitly. Raises `click.Abort` if the user declines.
     """
     preview = send(write.as_dry_run())
-    prompts = ask and _loses_luns(preview) and not write.dry_run and is_interactive()
+    storages = [key.removeprefix(STORAGE_PREFIX) for key in preview["removed"] if key.startswith(STORAGE_PREFIX)]
+    prompts = ask and (_loses_luns(preview) or bool(storages)) and not write.dry_run and is_interactive()
     print_affected_luns(console, preview, prompts=prompts)
     if write.dry_run:
         return preview
     if prompts:
+        removals = [f"removes {amount(len(storages), 'storage')}: {abbreviate_list(storages, MAX_LUNS_LISTED)}"] if storages else []
+        for line in (*removals, *_guest_lines(preview)):
+            click.echo(printable_line(line), err=True)
         click.confirm("Save this change?", default=True, abort=True, err=True)
     return send(write)
 

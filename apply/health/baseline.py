@@ -165,10 +165,12 @@ class Baseline(msgspec.Struct, frozen=True):
     def reported_acceptance(self) -> ReportedAcceptance | None:
         """Return the active acceptance in the cell's format, or None.
 
-        An acceptance stays active when more paths are learned, because the paths that it dropped do not become expected again.
+        An acceptance stays active when more paths are learned, until all paths that it dropped are expected again.
         """
         accepted = self.accepted
         if accepted is None:
+            return None
+        if self.given_up and set(self.given_up) <= set(self.identities):
             return None
         expires = accepted.expires if isfinite(accepted.expires) else 0.0  # a cell must not contain an infinite number
         return ReportedAcceptance(sanitize(accepted.id), sanitize(accepted.by), sanitize(accepted.reason), expires, accepted.person)

@@ -8,6 +8,7 @@ from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.cluster.view.history.edit_json import explain_winner
 from agent.cluster.view.queries.lun_names import lun_names
 from agent.cluster.view.time_format import format_timestamp
+from agent.edits.draft_preview import affected_guests
 from agent.edits.merge import Ancestor, merge_sides
 from agent.edits.resolution import check_dots
 from agent.node import Node
@@ -136,6 +137,10 @@ async def post_resolve(node: Node, request: Request) -> JsonResponse[WriteJson]:
     )
     response = result.json()
     await add_name_warnings(node, result, response)
+    if result.dry_run:
+        await node.view.prepare_diagnosis()
+        if affects := affected_guests(node.view, result.after, result.changed):
+            response["affects"] = affects
     return json_response(response)
 
 

@@ -31,7 +31,7 @@ _SUMMARY_ENTRIES = 3
 
 @click.command(cls=Command)
 @click.argument("ids", nargs=-1, metavar="ID...")
-@click.option("--expires", type=Duration(), metavar="D", help="Expect the lost paths again after this time, for example 7d.")
+@click.option("--expires", type=Duration(), metavar="D", help="End the acceptance after this time, for example 7d.")
 @click.option("--list", "list_all", is_flag=True, help="List all acceptances, with their authors, reasons and expiry times.")
 @click.option("--revoke", is_flag=True, help="End the acceptances with these IDs, as shown by --list.")
 @write_options

@@ -83,6 +83,8 @@ def resolve(console: Console, key: str, merge: bool, take: str | None, source: s
     The file for --value contains either `option value` lines, as printed by `pathmesh config show`, or a JSON object. JSON `null` removes
     the section. For the section `overrides`, the file contains the text of the overrides.
 
+    On a terminal, the command asks for confirmation before it removes a LUN or a storage.
+
     The command resolves only the versions that this node has received. A version that arrives later remains a conflict. If more versions
     may still arrive, pass the change ID to --take instead of the number.
 
@@ -113,7 +115,7 @@ def resolve(console: Console, key: str, merge: bool, take: str | None, source: s
     else:
         body["value"] = _read_value(key, siblings, str(source))
     path = f"/v1/conflicts/{percent_encode(key)}/resolve"
-    answer: WriteJson = preview_and_write(console, write, lambda write: write.send(client, "POST", path, **body), ask=False)
+    answer: WriteJson = preview_and_write(console, write, lambda write: write.send(client, "POST", path, **body))
     print_write_result(console, answer, subject=key)
 
 

@@ -15,7 +15,8 @@ from agent.cli.rollout import ROLLOUT_ROUTE, ROLLOUT_WAIT_SECONDS, report_unfini
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_edit, format_edit_author, format_reason, printable, printable_line
-from agent.cli.writes import WriteOptions, preview_and_write, resolve_digest, write_options
+from agent.cli.writes import WriteOptions, preview_and_write, resolve_digest, section_name, write_options
+from store.document import ACCEPTED_PREFIX, TRIAL_KEY, in_document
 from store.errors import ConflictError, PathmeshError, UsageError, abbreviate_list
 from store.shell import shell_command
 
@@ -83,7 +84,8 @@ def revert(console: Console, edit: str | None, write: WriteOptions) -> None:
     CHANGE is a change ID, as shown by `pathmesh config history`. The command makes a new change that restores the previous value of each
     affected section.
 
-    The command first lists the LUNs that will be removed or changed. On a terminal, it asks for confirmation before it removes a LUN.
+    The command first lists the LUNs that will be removed or changed. On a terminal, it asks for confirmation before it removes a LUN or
+    a storage.
 
     You cannot undo a change if one of its sections was changed again later or has an open conflict, or if this node no longer has the
     previous values.
@@ -98,7 +100,27 @@ def revert(console: Console, edit: str | None, write: WriteOptions) -> None:
     client = console.client()
     path = f"{HISTORY_ROUTE}/{percent_encode(edit)}"
     digest = resolve_digest(write, lambda: client.request("GET", path).digest())
-    finish_change(console, preview_and_write(console, write, lambda write: write.send(client, "POST", f"{path}/revert", digest)))
+    result = preview_and_write(console, write, lambda write: write.send(client, "POST", f"{path}/revert", digest))
+    if outside_diff := {key for key in result["changed"] if not in_document(key) and key != TRIAL_KEY}:
+        reverted: EditJson = client.get(path)
+        for change in reverted["changes"]:
+            if change["key"] in outside_diff:
+                console.info(_reverted_line(change))
+    finish_change(console, result)
+
+
+def _reverted_line(change: "ChangeJson") -> str:
+    """Return what a revert does to a key that the diff of the configuration does not show."""
+    verb = "restores"
+    if change["action"] == "added":
+        verb = "revokes" if change["key"].startswith(ACCEPTED_PREFIX) else "removes"
+    return printable_line(f"{verb} {section_name(change['key'])}{_accepted_warning(change)}")
+
+
+def _accepted_warning(change: "ChangeJson") -> str:
+    """Return the message of the warning that a change of an acceptance concerns, after a colon, or an empty string."""
+    messages = [option["after"] or option["before"] for option in change["options"] if option["option"] == "message"]
+    return f": {messages[0]}" if messages else ""
 
 
 def _latest_change_hint(console: Console) -> str:
@@ -233,6 +255,10 @@ def _change_lines(change: "ChangeJson", *, verbose: bool) -> Iterator[str]:
     values = {option["option"]: option["after"] for option in options if option["after"]}
     if key == "trial" and values and not verbose:
         yield printable_line(f"trial started on {values['canaries']}" if "canaries" in values else f"trial {' and '.join(values)}")
+        return
+    if key.startswith(ACCEPTED_PREFIX) and action != "unchanged" and not verbose:
+        verb = {"removed": "ended", "changed": "changed"}.get(action, "made")
+        yield printable_line(f"{section_name(change['key'])} {verb}{_accepted_warning(change)}")
         return
     if key.startswith("member/") and not verbose:
         options = [option for option in options if option["option"] in _MEMBER_FIELDS]

@@ -12,7 +12,7 @@ from agent.cluster.problems.collector import Problems
 from agent.cluster.view.cluster_view import ClusterView
 from agent.edits.accept.adapter import acceptance_batches
 from agent.edits.accept.namespaces import namespace_acceptance
-from agent.edits.accept.paths import cell_with_paths, path_acceptance
+from agent.edits.accept.paths import cell_with_paths, expiry_fields, path_acceptance
 from agent.edits.writer import EditWriter
 from agent.features.accept.paths import PathChange, plan_namespace_paths, plan_path_changes
 from agent.features.accept.remaining import remaining_warnings
@@ -23,12 +23,12 @@ from agent.features.audit.acceptances.remainders import remainder_acceptance
 from agent.features.audit.repairs.faults import ends_with_repair
 from agent.features.audit.repairs.uncovered import may_be_uncovered
 from agent.features.audit.report.double_mounts import remainder_finding
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.responses.acceptances import AcceptancePlanJson, SilencedJson
 from apply.cells.multipath_map import MapDetail
 from apply.health.nvme.standby import STANDBY_PREFIX
 from store.codes.maps import ANA_INACCESSIBLE, NO_OPTIMIZED, PATH_USED_DIRECTLY, SINGLE_FAILURE_DOMAIN, SINGLE_POINT_OF_FAILURE
 from store.codes.table import CODE_TABLE, worst_first
+from store.document import ACCEPTED_PREFIX
 from store.errors import ConflictError, UsageError, abbreviate_list, list_nodes
 from store.replica.clocks import Dot
 from store.shell import shell_command
@@ -46,6 +46,7 @@ _ENDS = {
     PATH_USED_DIRECTLY: f"It ends {_REVOKED}, or when the path gets another kind of user",
 }
 _EXPIRES = "It ends when it expires, or for a path that has worked for a minute. You cannot revoke it"
+_AT_THE_LATEST = ". At the latest, it ends when it expires"
 _REPAIRED = f"It ends when the node has seen the repair, or {_REVOKED}. The next occurrence is reported"
 _PASSIVE = f"It ends only {_REVOKED}, because a passive node is refused again after each failover"
 _UNCOVERED = f"It ends when a returned path removes the weakness, or {_REVOKED}"
@@ -75,11 +76,13 @@ async def accept(
     targets.weaknesses = {name: item for name, item in targets.weaknesses.items() if item.accepted_reason(in_effect) is None}
     paths = await plan_path_changes(view, evidence, targets.paths, expires=expires)
     namespaces = plan_namespace_paths(view, targets.namespaces)
-    permanent = list(_silenced_warnings(view, evidence, targets))
-    if expires and permanent:
-        message = f"this acceptance cannot expire, so nothing was accepted: {permanent[0]['message']}"
+    warnings = list(_silenced_warnings(view, evidence, targets))
+    if expires and targets.standby:
+        message = f"this acceptance cannot expire, so nothing was accepted: {warnings[0]['message']}"
         raise refusal(message, "Accept it without an expiry, and end it later with `pathmesh accept --revoke ID`")
-    silenced = [*_silenced_paths(evidence, paths, namespaces, expires=expires), *permanent]
+    for item in warnings if expires else ():
+        item["ends"] += _AT_THE_LATEST
+    silenced = [*_silenced_paths(evidence, paths, namespaces, expires=expires), *warnings]
     digest = hashlib.sha256(msgspec.json.encode([silenced, [sorted(change.paths.kept) for change in paths]])).hexdigest()
     if shown not in (None, digest):
         hint = "Repeat the command, and check what it would silence now"
@@ -117,12 +120,14 @@ def _changes(
         yield namespace_acceptance(node, nqn, entries, by=view.own_name, reason=reason, expires_seconds=expires_seconds)
     for name in sorted(targets.standby):
         yield STANDBY_PREFIX + name, {"reason": reason}
+    period = {} if expires_seconds is None else expiry_fields(expires_seconds)
     for name, weakness in targets.weaknesses.items():
-        yield ACCEPTED_PREFIX + name, weakness.acceptance(reason)
+        yield ACCEPTED_PREFIX + name, {**weakness.acceptance(reason), **period}
     for key, remainder in targets.remainders.items():
-        yield key, remainder_acceptance(remainder, reason)
+        yield key, remainder_acceptance(remainder, reason) | period
     warnings = [(code, item.warning, item.places) for code, item in targets.warnings.values()]
-    yield from accepting_values(warnings, reason, accepted_in_effect(view)).items()
+    for key, value in accepting_values(warnings, reason, accepted_in_effect(view)).items():
+        yield key, value | period
 
 
 async def _wait_until_applied(view: ClusterView, changes: Iterable[PathChange], edits: Collection[Dot]) -> None:

@@ -3,6 +3,7 @@
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from functools import cache, partial
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
@@ -11,19 +12,22 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.audit.acceptances.covers import CHECK_OPTION, covered_luns
-from agent.features.audit.acceptances.in_effect import accepted_in_effect
+from agent.features.audit.acceptances.in_effect import accepted_in_effect, expiry_of
 from agent.features.audit.acceptances.remainders import MOUNT_OPTION
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness, identify
+from agent.features.audit.san.weaknesses import Weakness, identify
 from agent.responses.acceptances import StoredAcceptanceJson
 from apply.health.collect import parse_acceptance
 from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
 from apply.health.nvme.standby import STANDBY_PREFIX, standby_subsystems
+from store.document import ACCEPTED_PREFIX
 from store.errors import UsageError, abbreviate_list, list_nodes, quote_for_message
 from store.health.cells import MULTIPATH_MAP
 from store.replica.audit_user import audit_user_of
 from store.replica.replica import Replica
 
+_REPORT_SECONDS = 30
+"""How long a node may take to report a new acceptance of paths."""
 _IRREVOCABLE = {
     "paths": ("the nodes have already stopped expecting these paths", "Restore the paths, and the nodes learn them again"),
     "namespaces": ("the nodes have already stopped expecting these namespaces", "Restore the namespaces, and the nodes learn them again"),
@@ -65,7 +69,7 @@ def stored_acceptances(view: ClusterView) -> list[StoredAcceptance]:
         if MOUNT_OPTION in options:
             kind = "mount"
             nodes = [options[MOUNT_OPTION]]
-        acceptances.append(StoredAcceptance(key.removeprefix(ACCEPTED_PREFIX), kind, [key], nodes=nodes))
+        acceptances.append(StoredAcceptance(key.removeprefix(ACCEPTED_PREFIX), kind, [key], nodes=nodes, expires=expiry_of(view, key)))
     for key in config.san:
         if key.startswith(CONFIRMED_PREFIX):
             acceptances.append(StoredAcceptance(key.removeprefix(CONFIRMED_PREFIX), "confirmation", [key]))
@@ -77,12 +81,15 @@ def _accepted_paths(view: ClusterView) -> Iterator[StoredAcceptance]:
     config, now = view.config, time.time()
     known = {name for kind in KINDS_WITH_PATHS for name in view.matrix.rows(kind)}
     by_edit = defaultdict(list)
+    without_acceptance = cache(partial(_without_acceptance, view))
     written_expiry: dict[str, float] = {}  # an edit may have thousands of keys, which all expire together
     for key, (edit, options) in config.acks.items():
         node, _, name = key.removeprefix("ack/").partition("/")
         kind = "namespaces" if name.startswith(ACCEPTANCE_PREFIX) else "paths"
         name = name.removeprefix(ACCEPTANCE_PREFIX)
         if node not in config.members or name not in known:
+            continue
+        if kind == "paths" and name in without_acceptance(node) and view.seconds_since_change(key) > _REPORT_SECONDS:
             continue
         if (written := options.get("expires", "")) not in written_expiry:
             written_expiry[written] = parse_acceptance(options, edit).expires
@@ -94,6 +101,15 @@ def _accepted_paths(view: ClusterView) -> Iterator[StoredAcceptance]:
     for (kind, edit), entries in by_edit.items():
         keys, names, nodes, expiries = zip(*entries, strict=True)
         yield StoredAcceptance(identify(kind, [edit]), kind, keys, sorted(set(names)), sorted(set(nodes)), max(expiries))
+
+
+def _without_acceptance(view: ClusterView, node: str) -> set[str]:
+    """Return the LUNs and subsystems for which a node reports that no acceptance of paths is in effect."""
+    names: set[str] = set()
+    for situation, ids in view.situations(node) if node in view.fresh_nodes() else ():
+        if situation.detail.acked is None and situation.detail.baseline:
+            names.update(ids)
+    return names
 
 
 def acceptance_json(view: ClusterView, replica: Replica, acceptance: StoredAcceptance) -> StoredAcceptanceJson:

@@ -11,7 +11,6 @@ import pytest
 from agent.api.app import OPERATIONS
 from agent.api.openapi import response_types, schema_definitions
 from agent.base.statedir.bootstrap import init_cluster
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.features.incidents.spans import Span
 from apply.cells.apply_outcome import ApplyDetail, ReportedError
 from apply.cells.audit.facts import facts_cell
@@ -27,6 +26,7 @@ from apply.cells.tasks import TASK_PROGRESS, FoundLun, TaskProgress
 from scripts.cluster.nodes import Cluster, running, wait_for
 from scripts.cluster.sample import LUN_A, write_luns
 from scripts.reference import dump
+from store.document import ACCEPTED_PREFIX
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE, Cell
 from store.series import SERIES
 from tests.agent.api.generated_client import GeneratedClient, generate

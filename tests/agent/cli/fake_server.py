@@ -158,6 +158,7 @@ class Handler(BaseHTTPRequestHandler):
             "warnings": warnings,
             "diff": diff,
             "luns": [lun.json() for lun in lun_changes(before, after)],
+            "removed": [key for key in changed if key.startswith(("wwid/", "storage/")) and key not in after],
             "dry_run": dry,
         }
 

@@ -136,7 +136,9 @@ class Site:
     def allow_standby(self):
         """State that standby paths are intended. ALUA has a state for them, but ANA has only the one that is a fault elsewhere."""
         if not self.has_maps:
-            self.run("accept", *(problem["id"] for problem in self.problems()), "--reason", "active/standby target")
+            accept = ["accept", *(problem["id"] for problem in self.problems()), "--reason", "active/standby target"]
+            assert "cannot expire" in self.run(*accept, "--expires", "1d", check=False).stderr
+            self.run(*accept)
             self.cluster.wait(GATHER_SECONDS + 3)
             self.forget_alerts()
 

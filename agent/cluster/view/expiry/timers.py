@@ -1,4 +1,4 @@
-"""Local expiry timers for maintenance windows and accepted path changes, and the clock that carries them across restarts.
+"""Local expiry timers for maintenance windows and acceptances, and the clock that carries them across restarts.
 
 A timer starts when this node first receives the entry, and runs for `expires` minus `since`. It therefore does not depend on the
 author's clock.
@@ -24,7 +24,7 @@ from agent.cluster.view.expiry.maintenance import MAINTENANCE_PREFIX, SAN_MAINTE
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import boottime_ms
-from store.document import Options
+from store.document import ACCEPTED_PREFIX, Options
 from store.kv import Records
 
 WALL_STEP_SECONDS = 1.0
@@ -112,12 +112,12 @@ def _parse_period(options: Options) -> ValidityPeriod | None:
 
 
 class ExpiryTimers:
-    """The timers of all maintenance windows and of this node's acceptances."""
+    """The timers of all maintenance windows and accepted warnings, and of this node's accepted paths."""
 
     def __init__(self, engine: Engine, clocks: Callable[[], ClockReading] = read_clocks) -> None:
         self._engine = engine
         self._clocks = clocks
-        self._prefixes = (MAINTENANCE_PREFIX, SAN_MAINTENANCE_PREFIX, f"ack/{engine.identity.name}/")
+        self._prefixes = (MAINTENANCE_PREFIX, SAN_MAINTENANCE_PREFIX, ACCEPTED_PREFIX, f"ack/{engine.identity.name}/")
         self._clock = PersistentClock(clocks)
         self._starts: dict[str, dict[ValidityPeriod, float]] = {}
         """Start times on the persistent clock, by key and written period. Not by edit, so resolving a conflict restarts nothing."""

@@ -14,9 +14,9 @@ from typing import NamedTuple
 
 from agent.features.audit.acceptances.released_faults import released_faults
 from agent.features.audit.model.check import Warn
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, identify
+from agent.features.audit.san.weaknesses import identify
 from store.codes.entry import Code
-from store.document import Options
+from store.document import ACCEPTED_PREFIX, Options
 
 CHECK_OPTION = "check"
 _FAULTS_OPTION = "faults"
@@ -82,13 +82,18 @@ def warning_id(code: Code, warning: Warn, places: Sequence[Place]) -> str:
 
 
 def acceptance_value(code: Code, warning: Warn, places: Sequence[Place], reason: str, earlier: Options | None = None) -> dict[str, str]:
-    """Return the value that accepts a folded warning. It keeps the other kinds of fault of the `earlier` value with the same ID."""
+    """Return the value that accepts a folded warning. It keeps the other kinds of fault of the `earlier` value with the same ID.
+
+    It then keeps their expiry too, because they would otherwise become permanent.
+    """
+    period: dict[str, str] = {}
     faults, message = _faults_of(code, warning), warning.evidence[:_MAX_MESSAGE_CHARS]
     kept = _accepted_faults(earlier) if earlier else None
     if earlier and kept and not faults <= kept:
         reason, message = _appended(earlier.get("reason", ""), reason), _appended(earlier.get("message", ""), message)
+        period = {name: earlier[name] for name in ("since", "expires") if name in earlier}
     faults |= kept or frozenset()
-    return {**_extent(code, warning, places), "reason": reason, "message": message, _FAULTS_OPTION: " ".join(sorted(faults))}
+    return {**_extent(code, warning, places), **period, "reason": reason, "message": message, _FAULTS_OPTION: " ".join(sorted(faults))}
 
 
 def accepting_values(

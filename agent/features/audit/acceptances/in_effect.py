@@ -1,8 +1,9 @@
-"""The acceptances that are in effect: the stored ones, without the nodes and LUNs on which a repair has ended them.
+"""The acceptances that are in effect: the stored ones that have not expired, without the nodes and LUNs on which a repair has ended them.
 
 A stored value is never narrowed, because two nodes that did so at the same time would cause a conflict.
 """
 
+import time
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 
@@ -10,26 +11,37 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.features.audit.acceptances.covers import CHECK_OPTION, covered_luns, with_covered_luns
 from agent.features.audit.acceptances.remainders import has_mount_ended
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.repairs import Repair, RepairFacts
-from store.document import Options
+from store.document import ACCEPTED_PREFIX, Options
 from store.health.cells import AUDIT_FACTS
 
 
 def accepted_in_effect(view: ClusterView) -> dict[str, Options]:
     """Return the values of the acceptances by key. Those that have ended everywhere are left out."""
     config = view.config
-    values = {key: value for key, value in config.san.items() if key.startswith(ACCEPTED_PREFIX)}
+    values = {key: value for key, value in config.san.items() if key.startswith(ACCEPTED_PREFIX) and not has_expired(view, key)}
     repairs_by_key = defaultdict(list)
     for repair in reported_repairs(view) if values else ():
-        repairs_by_key[ACCEPTED_PREFIX + repair.acceptance].append(repair)
+        if (key := ACCEPTED_PREFIX + repair.acceptance) in values:
+            repairs_by_key[key].append(repair)
     for key, repairs in repairs_by_key.items():
         if (rest := _without_repairs(values[key], repairs, config.members)) is None:
             del values[key]
         else:
             values[key] = rest
     return {key: value for key, value in values.items() if not has_mount_ended(view, key, value)}
+
+
+def expiry_of(view: ClusterView, key: str) -> float:
+    """Return when a stored acceptance expires, in unix seconds by this node's clock, or 0 if it never does."""
+    period = view.expiry_timers.local_period(key, view.config.san[key])
+    return 0.0 if period is None else period.expires
+
+
+def has_expired(view: ClusterView, key: str) -> bool:
+    """Return whether a stored acceptance has expired. `RepairReader` then deletes it, which also reaches the nodes' caches."""
+    return 0 < expiry_of(view, key) <= time.time()
 
 
 def reported_repairs(view: ClusterView) -> set[Repair]:

@@ -4,11 +4,11 @@ from collections.abc import Mapping
 
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.features.audit.model.mount_remainders import Remainder
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, identify
+from agent.features.audit.san.weaknesses import identify
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
 from apply.cells.audit.facts import read_facts
 from store.codes.mounts import MOUNT_OUTDATED
-from store.document import Options
+from store.document import ACCEPTED_PREFIX, Options
 from store.health.cells import AUDIT_FACTS
 
 MOUNT_OPTION = "mounted-on"

@@ -12,7 +12,8 @@ from agent.edits.accept.paths import cell_with_paths, path_acceptance, paths_to_
 from agent.edits.writer import EditWriter
 from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.san.setups import PATH_COUNT_CODES
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Weakness
+from agent.features.audit.san.weaknesses import Weakness
+from store.document import ACCEPTED_PREFIX
 from store.errors import UsageError, quote_for_message
 from store.replica.clocks import Dot
 

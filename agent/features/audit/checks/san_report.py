@@ -15,13 +15,14 @@ from agent.features.audit.acceptances.covers import CHECK_OPTION
 from agent.features.audit.acceptances.in_effect import accepted_in_effect
 from agent.features.audit.acceptances.remainders import MOUNT_OPTION
 from agent.features.audit.san.setups import PATH_COUNT_CODES, cabling_weaknesses, direct_use_weakness
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX, Audit, Weakness, audit
+from agent.features.audit.san.weaknesses import Audit, Weakness, audit
 from agent.responses.san import AuditFindingJson, AuditJson
 from apply.cells.multipath_map import MapDetail
 from store.codes.advice import NO_ADVICE, Advice, Role, Step, steps_json
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Source, finding
 from store.codes.maps import BELOW_EXPECTED, RECOVERING, SINGLE_FAILURE_DOMAIN, SINGLE_POINT_OF_FAILURE
+from store.document import ACCEPTED_PREFIX
 from store.health.matrix import EffectiveCell
 from store.shell import shell_command
 

@@ -16,7 +16,7 @@ import structlog
 from agent.cluster.problems.collector import Problems, stale_view_reason
 from agent.edits.writer import EditWriter
 from agent.features.audit.acceptances.covers import CHECK_OPTION, covered_luns
-from agent.features.audit.acceptances.in_effect import accepted_in_effect, is_stored, repair_facts, reported_repairs
+from agent.features.audit.acceptances.in_effect import accepted_in_effect, has_expired, is_stored, repair_facts, reported_repairs
 from agent.features.audit.checks.diagnosed import DOCTOR_CHECK
 from agent.features.audit.checks.table import CHECKS
 from agent.features.audit.facts.needed import BOOT_SECONDS
@@ -34,11 +34,10 @@ from agent.features.audit.repairs.faults import (
 )
 from agent.features.audit.repairs.uncovered import PathCounts, watch_uncovered
 from agent.features.audit.report.cluster import host_problems
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.host.health.baseline_recovery import choose_responders
 from apply.cells.audit.repairs import Repair, RepairFacts
 from gossip.engine import Engine
-from store.document import Options
+from store.document import ACCEPTED_PREFIX, Options
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_APPLY, STORAGE
 from store.health.matrix import Freshness
@@ -201,8 +200,10 @@ class RepairReader:
         ended = [key for key in config.san if key.startswith(ACCEPTED_PREFIX) and key not in in_effect and key not in config.conflicts]
         if not ended or time.monotonic() - self._deletion_failed_at < SLOW_SECONDS or not self._is_deleter(ended):
             return
+        expired = [key for key in ended if has_expired(self._view, key)]
+        reason = "the acceptance has expired" if expired else "the acceptance has ended with a repair"
         try:
-            await self._writer.record(dict.fromkeys(ended), reason="the acceptance has ended with a repair")
+            await self._writer.record(dict.fromkeys(expired or ended), reason=reason)
         except PathmeshError as error:
             self._deletion_failed_at = time.monotonic()
             log.warning("failed to delete ended acceptances", why=error.message)

@@ -18,11 +18,11 @@ from agent.features.audit.checks.core.results import run_check
 from agent.features.audit.checks.san_report import all_weaknesses
 from agent.features.audit.checks.table import CHECKS
 from agent.features.audit.model.evidence import AuditEvidence
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.multipath_map import MapDetail
 from store.codes.audit.boot import SINGLE_INTERFACE
 from store.codes.audit.failover import SINGLE_PHYSICAL_PORT
 from store.codes.maps import SINGLE_FAILURE_DOMAIN, SINGLE_POINT_OF_FAILURE
+from store.document import ACCEPTED_PREFIX
 
 SHARED_LINK_CODES = frozenset({SINGLE_INTERFACE, SINGLE_PHYSICAL_PORT})
 """The checks that can warn once a lost path is no longer expected."""

@@ -28,12 +28,12 @@ from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.document import report_json
 from agent.features.audit.report.linked_problems import SETUP_CODES, ProblemLinks, ShownProblems
 from agent.features.audit.report.refresh import await_facts
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.host.loops import Host
 from agent.responses.audit import AuditReportJson
 from agent.responses.san import AuditJson
 from store.codes.entry import Code, MaybeCode
 from store.codes.finding import Finding
+from store.document import ACCEPTED_PREFIX
 from store.errors import UsageError, quote_for_message
 from store.health.matrix import Freshness
 from store.replica.clocks import Dot

@@ -14,11 +14,9 @@ from agent.cluster.san.paths import UP_STATES, Group, LunAccess, SanNode
 from agent.features.audit.model import steps
 from apply.host.identity.transports import Medium
 from store.codes.entry import MaybeCode
-from store.document import SAN_PREFIX, Options
+from store.document import ACCEPTED_PREFIX, Options
 from store.errors import abbreviate_list, amount, list_nodes
 
-ACCEPTED_PREFIX = f"{SAN_PREFIX}accepted/"
-"""The prefix of the keys that store the acceptances, by the ID of the weakness."""
 _AUDITED_KINDS = (PartKind.HOST_PORT, PartKind.ARRAY_PORT, PartKind.ADAPTER, PartKind.CONTROLLER, PartKind.FABRIC)
 _MAX_STORED_MESSAGE_CHARS = 400
 _WIDE_KINDS = (PartKind.CONTROLLER, PartKind.FABRIC)

@@ -101,7 +101,7 @@ def test_apply_replaces_the_whole_document(run: Run, configured: Any, tmp_path: 
     assert result.exit_code == 0
     assert configured.document == {f"wwid/{LUN_B}": {"alias": "b"}}
     assert configured.last_reason == "release 12"
-    assert f"changed defaults, wwid/{LUN_B}, wwid/{LUN_A}" in result.stderr
+    assert f"changed defaults, wwid/{LUN_B}; removed wwid/{LUN_A}" in result.stderr
 
 
 def test_apply_reads_standard_input(run: Run, configured: Any) -> None:

@@ -160,6 +160,15 @@ def test_the_effect_of_a_resolution_on_its_lun_is_shown_first(run: Run, conflict
     assert conflicting.writes()[0][1].endswith("?dry_run=true")
 
 
+@pytest.mark.parametrize(("key", "said"), [(KEY, f"removes 1 LUN: {LUN_A} (b)"), ("storage/s", "removes 1 storage: s")])
+def test_a_removal_is_confirmed_on_a_terminal(run: Run, conflicting: Any, monkeypatch: pytest.MonkeyPatch, key: str, said: str) -> None:
+    monkeypatch.setattr("agent.cli.writes.is_interactive", lambda: True)
+    conflicting.conflicts[0]["siblings"][1]["value"] = None
+    result = run("resolve", key, "--take", "2", input="n\n")
+    assert result.exit_code != 0 and said in result.stderr and "Save this change?" in result.stderr
+    assert [path.endswith("?dry_run=true") for _, path, *_ in conflicting.writes()] == [True]
+
+
 @pytest.mark.parametrize(
     ("key", "text", "status", "message"),
     [

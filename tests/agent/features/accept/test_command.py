@@ -168,7 +168,7 @@ def test_an_acceptance_expires_and_is_listed_until_then():
         [(_, repeated)] = audit_warnings(night)
         plan = night.json("accept", repeated["id"], "--expires", "5m", "--reason", "new card \x1b[2J")
         uncovered = [item["id"] for item in plan["remaining"]]
-        assert "cannot expire" in refused(night, *uncovered, "--expires", "5m")
+        assert "when it expires" in night.json("accept", *uncovered, "--expires", "5m", "--dry-run")["silenced"][0]["ends"]
         [listed] = acceptances(night)
         assert (listed["kind"], listed["by"], listed["nodes"], len(listed["ids"])) == ("paths", "n1", ["n2"], 4)
         assert listed["person"] and listed["expires"] > listed["since"]
@@ -189,7 +189,6 @@ def test_setups_and_warnings_of_the_audit_are_accepted_together_and_revoked():
         night.cluster.run("audit", "--refresh", check=False)
         ids = [item["id"] for item in problems(night) if item["severity"] == "warning"]
         ids += [item["id"] for code, item in audit_warnings(night) if code in ("local-file-broken", "single-point-of-failure")]
-        assert "cannot expire" in refused(night, *ids, "--expires", "1d")
         assert "no problem or warning" in refused(night, *ids, "0badc0de")
         night.cluster.run("accept", *ids, "--reason", "test node")
         assert_clean(night)
@@ -202,6 +201,35 @@ def test_setups_and_warnings_of_the_audit_are_accepted_together_and_revoked():
         assert acceptances(night) == listed
         night.cluster.run("accept", "--revoke", *revocable)
         assert {item["id"] for _, item in audit_warnings(night)} >= revocable
+
+
+def test_accepted_warnings_expire_and_the_history_describes_them():
+    with running(unzoned=["n2-hba1"]) as night:
+        (night.cluster.directory / "n2/etc/conf.d/local.conf").write_text("defaults {\n no_path_retrys 5\n}\n")
+        night.cluster.run("audit", "--refresh", check=False)
+        ids = {item["id"] for code, item in audit_warnings(night) if code in ("local-file-broken", "single-point-of-failure")}
+        edit = night.json("accept", *ids, "--expires", "2m", "--reason", "test node")["edit"]
+        night.cluster.wait(90)
+        assert {item["kind"] for item in acceptances(night) if item["expires"]} >= {"san", "audit"}
+        assert ids.isdisjoint(item["id"] for _, item in audit_warnings(night))
+        [name] = [item["id"] for item in acceptances(night) if item["kind"] == "audit"]
+        assert f"acceptance {name} made: " in night.cluster.run("config", "history", f"san/accepted/{name}").stdout
+        assert re.search(r"revokes acceptance \w{8}: .*no_path_retrys", night.cluster.run("config", "revert", edit, "--dry-run").stderr)
+
+        night.cluster.wait(45)
+        assert acceptances(night) == [] and ids <= {item["id"] for _, item in audit_warnings(night)}
+        assert night.cluster.get("/v1/history", on="n2")["edits"][0]["reason"] == "the acceptance has expired"
+        assert not [key for key in night.cluster.get("/v1/dump", on="n2")["san_keys"] if key.startswith("san/accepted/")]
+
+
+def test_an_acceptance_of_paths_is_not_shown_after_they_have_all_returned():
+    with running() as night:
+        night.fail("n2-hba1", vanish=True, seconds=SETTLED)
+        night.cluster.run("accept", problems(night)[0]["id"], "--reason", "cable removed")
+        night.cluster.wait(60)
+        assert len(acceptances(night)) == 1 and night.cluster.get("/v1/luns/vm-01/paths")["nodes"]["n2"]["acked"]
+        night.restore("n2-hba1", seconds=120)
+        assert acceptances(night) == [] and night.cluster.get("/v1/luns/vm-01/paths")["nodes"]["n2"]["acked"] is None
 
 
 def test_a_changed_disk_and_contradicting_labels_need_their_own_commands():

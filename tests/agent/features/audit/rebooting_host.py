@@ -11,11 +11,11 @@ from agent.features.audit.checks.mounts import CHECKS
 from agent.features.audit.facts import needed
 from agent.features.audit.model.check import NotChecked, Warn
 from agent.features.audit.model.evidence import AuditEvidence
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.host.storage.volume_groups import volume_history
 from apply.cells.audit.facts import facts_cell
 from scripts.cluster.sample import write_luns
 from store.codes.audit.mounts import LUN_MISSING_AFTER_BOOT
+from store.document import ACCEPTED_PREFIX
 from tests.agent.features.audit.mount_host import GROUP_UUID, MountHost, verdict
 from tests.support.node_facts import node_facts_cell
 

@@ -49,6 +49,12 @@ def with_faults(faults):
     return Warn("n1", f"it has {faults}", key="eth1", faults=faults)
 
 
+def test_accepting_another_kind_does_not_make_an_expiring_acceptance_permanent():
+    expiring = {key: value | {"since": "100", "expires": "200"} for key, value in accepting(with_faults("a")).items()}
+    [value] = accepting(with_faults("b"), stored=expiring).values()
+    assert (value["faults"], value["since"], value["expires"]) == ("a b", "100", "200")
+
+
 @pytest.mark.parametrize(
     ("accepted", "present", "expected"),
     [

@@ -12,12 +12,12 @@ from agent.cluster.san.ports import path_ends
 from agent.features.audit.acceptances.covers import Acceptances, Place, acceptance_value
 from agent.features.audit.checks.failover.physical_links import single_interfaces, single_physical_ports
 from agent.features.audit.model.check import Examined, NotChecked, Warn
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.ports import AMBIGUOUS, Cabling, HostPort, PortFacts
 from apply.health.ports import PortCollector, ports_cell
 from apply.host.port_sysfs import PortSysfs
 from scripts.golden.host.ports import CABLED_PORTS
 from store.codes.audit.boot import SINGLE_INTERFACE
+from store.document import ACCEPTED_PREFIX
 from store.health.cells import NODE_FACTS, Cell
 from store.kv import MemoryRecords
 from tests.agent.features.audit.boot_host import WWID, BootHost

@@ -10,12 +10,12 @@ from agent.base.statedir.backup import create_backup
 from agent.base.statedir.restore import restore_node
 from agent.features.audit.facts import iscsid
 from agent.features.audit.facts.usable import UsableReader
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from agent.host.loops import Host
 from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.repairs import RepairFacts
 from apply.cells.audit.usable import WRITES, FailedFileSystem, UsableFacts
 from scripts.cluster.san_sample import configure
+from store.document import ACCEPTED_PREFIX
 from store.replica.auth.members import Role
 from tests.agent.cluster.san.setups import cluster as setup
 from tests.agent.cluster.san.setups.hosts import Hosts

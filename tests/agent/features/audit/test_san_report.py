@@ -1,10 +1,15 @@
 """Warnings about a setup: the audit lists them, an acceptance ends them in every report, and later faults are still reported."""
 
+import json
+import time
 from collections.abc import Sequence
+from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from agent.features.audit.acceptances.in_effect import accepted_in_effect, expiry_of
 from agent.features.audit.acceptances.san_accept import accept_weaknesses
 from agent.features.audit.checks.san_report import all_weaknesses, audit_json
 from agent.reports.check import check_document
@@ -82,6 +87,15 @@ async def test_an_acceptance_that_a_repair_has_ended_silences_nothing_until_it_i
     assert await warnings(node) == {SINGLE_FAILURE_DOMAIN}
     await accept(node, [name])
     assert await warnings(node) == set()
+
+
+async def test_the_stored_period_of_an_acceptance_counts_from_its_arrival(node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    stored = json.loads((Path(__file__).parents[3] / "data/golden/acceptance_expiry-1/accepted.json").read_text())
+    await node.writer.record(stored, reason="", dry_run=False)
+    [key], now = stored, time.time()
+    assert expiry_of(node.view, key) == pytest.approx(now + 86_400, abs=600) and accepted_in_effect(node.view) == stored
+    monkeypatch.setattr("agent.features.audit.acceptances.in_effect.time", SimpleNamespace(time=lambda: now + 90_000))
+    assert accepted_in_effect(node.view) == {}
 
 
 async def test_a_single_path_can_be_accepted_only_if_no_other_is_expected(node: Any) -> None:

@@ -14,10 +14,10 @@ from agent.features.audit.layers.folding import TOO_MANY, layer_facts
 from agent.features.audit.layers.model import Layer, fails, not_checked, returns, unreadable
 from agent.features.audit.report.cluster import run_audit
 from agent.features.audit.report.document import report_json, status_of
-from agent.features.audit.san.weaknesses import ACCEPTED_PREFIX
 from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.layers import Kind, LayerFacts, LayerGroup, Verdict
 from scripts.golden.host import audit_layers
+from store.document import ACCEPTED_PREFIX
 from store.health.cells import Cell
 from store.limits import limit
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
