@@ -5,6 +5,7 @@ import json
 from agent.base.demo_agent import is_demo_agent
 from agent.base.german import german_texts
 from agent.base.shared_texts import SharedText
+from agent.base.value_sources import VALUE_SOURCES
 from agent.cluster.diagnosis.reasons.wording import NAMES as REASON_NAMES
 from agent.cluster.events.direct_use_events import DIRECT_USE_ENDED
 from agent.cluster.events.kinds import EVENT_KINDS
@@ -42,6 +43,7 @@ def agent_texts() -> dict[str, str | dict[str, str]]:
     texts: dict[str, str | dict[str, str]] = {f"code.{code}": entry.description for code, entry in CONDITIONS.items()}
     texts |= {f"layer.{kind}": noun.english for kind, noun in NOUNS.items()}
     texts |= {f"reason.name.{reason}": name for reason, name in REASON_NAMES.items()}
+    texts |= {f"value-source.{source}": words for source, words in VALUE_SOURCES.items()}
     texts |= {"san.stop.scope": SCOPE, "events.text.direct-use-ended": DIRECT_USE_ENDED}
     texts["configuration.waits-forever"] = describe_wait(UNLIMITED)
     for shared in SharedText:

@@ -1,6 +1,7 @@
 """The Audit panel."""
 
 import multiprocessing
+import re
 from concurrent.futures import ProcessPoolExecutor
 
 from playwright.sync_api import expect
@@ -27,20 +28,41 @@ def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory,
         expect(page.get_by_text("1 finding needs attention")).to_be_visible()
         page.get_by_text("not applicable").first.click()
         expect(page.locator("[data-code=session-not-persistent]")).to_contain_text("not applicable")
-        expect(page.locator(".audit > section")).to_contain_text("The array's own state")
+        expect(page.locator(".audit > section.prose")).to_contain_text("The array's own state")
         expect(page.locator("[data-question=failover]")).to_contain_text("Reason for the doubt: ")
         expect(page.locator("[data-question=reboot]")).to_have_text("Reboot: cannot tell on n1. The doubt has the same reason.")
         page.get_by_text("What a reboot must restore").click()
         expect(page.get_by_text("claim the LUN under this name")).to_be_visible()
         axe(page, "audit")
 
-        node.run(*first.locator("code").last.inner_text().split()[1:-1], "<b>intended</b>")
+        first.get_by_role("button", name="Accept …").click()
+        question = page.get_by_role("dialog")
+        question.get_by_label("Applies").select_option("7d")
+        expect(question).to_contain_text("when it expires")
+        question.get_by_label("Why is this intended?").fill("<b>intended</b>")
+        question.get_by_role("button", name="Accept").click()
+        listed = page.locator(".acceptances li")
+        expect(listed).to_contain_text(re.compile("no_path_retrys.* until .*<b>intended</b>"))
+        axe(page, "acceptances")
         german = visit(node, "#/audit", loses=True, locale="de-DE", viewport={"width": 360, "height": 740}).page
         check = german.locator("[data-code=local-file-broken]")
         for text in ("akzeptiert", "Eine Multipath-Konfigurationsdatei enthält Fehler", "<b>intended</b>"):
             expect(check).to_contain_text(text)
         expect(german.locator("[data-question=reboot]")).to_contain_text("Neustart: ja auf n1 (bis auf akzeptierte Befunde).")
         accessible(german)
+
+        page.evaluate("location.hash = '#/history'")
+        page.get_by_role("button", name=re.compile("Acceptance of “.*no_path_retrys")).click()
+        page.get_by_role("button", name="Revert", exact=True).click()
+        expect(question).to_contain_text(re.compile("To be revoked: Acceptance of “.*no_path_retrys"))
+        question.get_by_role("button", name="Cancel").click()
+        expect(question).to_be_hidden()
+        page.evaluate("location.hash = '#/audit'")
+        listed.get_by_role("button", name="Revoke").click()
+        question.get_by_role("button", name="Revoke").click()
+        expect(first.get_by_role("button", name="Accept …")).to_be_visible()
+        for viewer in (page, german):
+            expect(viewer.locator(".acceptances")).to_be_hidden()
 
 
 def test_the_panel_shows_a_fold_once_and_the_html_report_fits_a_phone(cluster, visit):

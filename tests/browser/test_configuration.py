@@ -76,7 +76,7 @@ def test_defaults_are_a_form_of_the_option_model(nodes: list[Node], panel: Any, 
     expect(option(page, "path-checker")).to_be_hidden()
     unfold(page)
     words = option(page, "path-checker").locator("option").all_inner_texts()
-    assert words == ["default: tur", *model["path-checker"]["form"]["words"]]
+    assert words == ["depends on the host", *model["path-checker"]["form"]["words"]]
     assert "1 to 600 seconds" in field(page, "polling-interval").inner_text()
     page.get_by_label("Find an option").fill("marginal")
     shown = page.locator(".part:visible .option:visible label").all_inner_texts()

@@ -239,7 +239,13 @@ def test_a_removal_is_a_value_too(create_conflict: Any, visit: Any) -> None:
     expect(card(page, B).locator("table")).to_be_visible()
     reported = rows(card(page, B).locator("table"))
     assert reported["Section"][0] == "present" and sorted(reported["Section"][1:]) == ["present", "removed"]
-    card(page, B).get_by_role("button", name=re.compile("written by .+@n1")).click()
+    for answer in ("Cancel", "Resolve the conflict"):
+        card(page, B).get_by_role("button", name=re.compile("written by .+@n1")).click()
+        question = page.get_by_role("dialog")
+        expect(question).to_contain_text("To be removed from the configuration: LUN stays.Users of stays")
+        assert B in conflicts(nodes[0])
+        question.get_by_role("button", name=answer).click()
+        expect(question).to_be_hidden()
     expect(page.locator(".conflict")).to_have_count(0)
     assert nodes[0].ask("GET", f"/v1/config/wwids/{LUN_B}").status == 404
 

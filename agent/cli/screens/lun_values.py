@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import PurePath
 from typing import TYPE_CHECKING
 
+from agent.base.value_sources import VALUE_SOURCES
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import ColouredCell, TableCell, printable_line
@@ -14,24 +15,6 @@ from store.grouping import group_by
 if TYPE_CHECKING:
     from agent.responses.status import LunValueJson
 
-_SOURCES = {
-    "lun": "this LUN",
-    "defaults-unless-built-in": "defaults, unless the array has a built-in value",
-    "built-in": "built in for this array",
-    "multipathd-default": "default of multipathd",
-    "detected": "detected by multipathd",
-    "name-kept": "the rename is postponed",
-    "queueing-kept": "kept until the conflict is resolved",
-    "no-report": "no current report",
-    "behind": "not applied yet",
-    "apply-failed": "the apply has failed",
-    "held": "held by a trial",
-    "monitor": "monitor mode",
-    "no-map": "no map",
-    "map-differs": "the map differs from its configuration",
-    "not-reported": "not reported",
-    "reports-differ": "changed outside Pathmesh",
-}
 _UNKNOWN = ColouredCell("unknown", "unknown")
 _NODES_SHOWN = 4
 
@@ -100,7 +83,7 @@ def _equal_entries(values: "Sequence[LunValueJson]") -> "list[list[LunValueJson]
 def _source(entries: "Sequence[LunValueJson]") -> str:
     file = entries[0]["file"]
     if file is None:
-        return _SOURCES.get(entries[0]["source"], entries[0]["source"])
+        return VALUE_SOURCES.get(entries[0]["source"], entries[0]["source"])
     return file if len(entries) == 1 else f"each host's {PurePath(file).name}"
 
 

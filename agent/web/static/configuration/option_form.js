@@ -23,20 +23,25 @@ class Field {
     this.option = option;
     this.control = createControl(option, id);
     this.control.addEventListener(form.control === "choice" ? "change" : "input", () => changed(name, this.control.value));
-    // An empty field shows the default as its placeholder, so the help text does not repeat it.
+    this.inEffect = h("p", { class: "help in-effect", id: `${id}-effect` });
     this.state = h("span", { class: "option-state" });
     this.help = h("p", { class: "help", id: `${id}-help` }, helpContent(option));
     this.findings = h("ul", { class: "faults", id: `${id}-faults` });
-    attr(this.control, "aria-describedby", `${id}-help ${id}-faults`);
+    attr(this.control, "aria-describedby", `${id}-effect ${id}-help ${id}-faults`);
     this.element = h("div", { class: `option option-${form.control}` },
-      h("label", { for: id }, name), this.state, this.control, this.help, this.findings);
+      h("label", { for: id }, name), this.state, this.control, this.inEffect, this.help, this.findings);
   }
 
-  update(value, before, findings, locked) {
+  /** `inherited` is the value in the defaults, if this section inherits one. `inEffect` describes the values on the nodes. */
+  update(value, before, findings, locked, { inherited, inEffect }) {
+    const isChoice = this.option.form.control === "choice";
     if (this.control.value !== value) {
-      if (this.option.form.control === "choice") fillChoices(this.control, this.option, value);
+      if (isChoice) fillChoices(this.control, this.option, value);
       this.control.value = value;
     }
+    if (isChoice) text(this.control.options[0], unsetLabel(this.option, inherited));
+    else attr(this.control, "placeholder", unsetLabel(this.option, inherited));
+    text(this.inEffect, inEffect);
     this.control.disabled = locked;
     const changed = (this.changed = value !== before);
     this.element.classList.toggle("changed", changed);
@@ -50,24 +55,29 @@ class Field {
 
 const truncate = (value) => (value.length > 40 ? `${value.slice(0, 40)}…` : value);
 
+/** Describe an option that is not set. multipath's own default is never shown, because the array and the host's files take precedence. */
+function unsetLabel({ name, rendered, default: defaultValue }, inherited) {
+  if (inherited !== undefined) return t("configuration.inherited", { value: inherited });
+  if (rendered && name !== "alias") return t("configuration.depends-on-host");
+  return defaultValue ? t("configuration.default", { value: defaultValue }) : t("configuration.not-set");
+}
+
 function createControl(option, id) {
-  const { name, form, default: defaultValue } = option;
+  const { name, form } = option;
   const attributes = { id, name, autocomplete: "off", spellcheck: "false" };
   if (form.control === "choice") {
     const element = h("select", attributes);
     fillChoices(element, option, "");
     return element;
   }
-  const placeholder = defaultValue || t("configuration.not-set");
-  if (form.control === "lines") return h("textarea", { ...attributes, rows: 2, placeholder, spellcheck: "true" });
-  return h("input", { ...attributes, type: "text", placeholder, inputmode: form.control === "number" && !form.words.length ? "numeric" : null });
+  if (form.control === "lines") return h("textarea", { ...attributes, rows: 2, spellcheck: "true" });
+  return h("input", { ...attributes, type: "text", inputmode: form.control === "number" && !form.words.length ? "numeric" : null });
 }
 
 /** Fill a select element with an option's choices. The current value is always included, even if the model does not list it. */
-function fillChoices(element, { form, default: defaultValue }, value) {
+function fillChoices(element, { form }, value) {
   const words = value && !form.words.includes(value) ? [...form.words, value] : form.words;
-  const unsetLabel = defaultValue ? t("configuration.default", { value: defaultValue }) : t("configuration.not-set");
-  element.replaceChildren(h("option", { value: "" }, unsetLabel), ...words.map((word) => h("option", { value: word }, word)));
+  element.replaceChildren(h("option", { value: "" }), ...words.map((word) => h("option", { value: word }, word)));
 }
 
 function helpContent(option) {
@@ -114,6 +124,8 @@ class OptionGroup {
  *
  * `model` lists the section's options. `read()` returns the edited options and `before()` the saved ones, both as objects. `write(option,
  * value)` receives the user's input. `skip` lists options that are edited elsewhere. `level` is the heading level.
+ *
+ * For a LUN, `defaults()` returns the options that it inherits, and `inEffect(name)` describes an option's values on the nodes.
  */
 export class OptionForm {
   #source;
@@ -123,8 +135,8 @@ export class OptionForm {
   #order = [];
   #isNew = true;
 
-  constructor({ model, read, before, write, skip = [], search = false, level = 3 }) {
-    this.#source = { model: model.filter(({ name }) => !skip.includes(name)), read, before, write, skip, level };
+  constructor({ model, read, before, write, skip = [], search = false, level = 3, defaults = () => null, inEffect = () => "" }) {
+    this.#source = { model: model.filter(({ name }) => !skip.includes(name)), read, before, write, skip, level, defaults, inEffect };
     this.none = h("p", { class: "muted", hidden: true }, t("configuration.no-option-fits"));
     this.list = h("div", { class: "option-parts" });
     this.element = h("div", { class: "option-form" });
@@ -138,14 +150,16 @@ export class OptionForm {
 
   /** Update every control. `findings` are those of the section. If `locked` is true, the form is read-only. */
   update(findings, locked) {
-    const { model, read, before, write, skip } = this.#source;
+    const { model, read, before, write, skip, defaults, inEffect } = this.#source;
     const [current, saved] = [read() ?? {}, before() ?? {}];
     const modelNames = new Set(model.map(({ name }) => name));
     const unknownNames = [...new Set([...Object.keys(current), ...Object.keys(saved)])].filter((name) => !modelNames.has(name) && !skip.includes(name)).sort();
     const options = [...model, ...unknownNames.map(unknownOption)];
     for (const option of options) {
       if (!this.#fields.has(option.name)) this.#fields.set(option.name, new Field(option, write));
-      this.#fields.get(option.name).update(current[option.name] ?? "", saved[option.name] ?? "", findings.filter((finding) => finding.option === option.name), locked);
+      const { name } = option;
+      const origin = name === "comment" ? { inEffect: "" } : { inherited: defaults()?.[name], inEffect: inEffect(name) };
+      this.#fields.get(name).update(current[name] ?? "", saved[name] ?? "", findings.filter((finding) => finding.option === name), locked, origin);
     }
     // Options that are set in the saved configuration are always visible. Typing never moves a field.
     this.#order = options.map(({ name, group, required }) => ({ group, field: this.#fields.get(name), first: Boolean(required || name in saved || unknownNames.includes(name)) }));

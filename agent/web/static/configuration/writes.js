@@ -2,11 +2,11 @@
 
 import { read, write } from "../api.js";
 import { h } from "../dom.js";
-import { keyName } from "../history/labels.js";
 import { t } from "../strings.js";
 import { CanaryChoice } from "../trials/choice.js";
 import { dialog } from "../widgets/dialog.js";
 import { parseDocument } from "./draft.js";
+import { removalsView, removesAnything } from "./removals.js";
 import { dryRunView, dryRunWrites } from "./tabs/preview.js";
 
 /**
@@ -66,10 +66,10 @@ function overridesWrite(overrides, reason) {
   };
 }
 
-const removesAnything = (writes) => writes.some(({ removed, unlisted }) => removed.length || unlisted.length);
+const removalsIn = (writes) => ({ removed: writes.flatMap(({ removed }) => removed), unlisted: writes.flatMap(({ unlisted }) => unlisted) });
 
 /** Return whether the writes need confirmation because they remove something or cause warnings. Informational findings do not count. */
-export const needsConfirmation = (writes, results) => removesAnything(writes) || results.some(({ warnings }) => warnings.some(({ severity }) => severity !== "info"));
+export const needsConfirmation = (writes, results) => removesAnything(removalsIn(writes)) || results.some(({ warnings }) => warnings.some(({ severity }) => severity !== "info"));
 
 /** Ask the user to confirm the writes. `results` are their dry-run results. */
 export function confirmWrites(writes, results, names) {
@@ -77,9 +77,9 @@ export function confirmWrites(writes, results, names) {
     title: t("configuration.sure"),
     // The content scrolls separately, so that both the warnings at its top and the buttons below it are visible.
     content: h("div", { class: "answers long", tabindex: 0, role: "group", "aria-label": t("configuration.sure-what") },
-      removalsView(writes, names),
+      removalsView(removalsIn(writes), names),
       dryRunView(results, { brief: true })),
-    action: t("configuration.save"), cancel: t("shell.cancel"), danger: removesAnything(writes),
+    action: t("configuration.save"), cancel: t("shell.cancel"), danger: removesAnything(removalsIn(writes)),
   });
 }
 
@@ -88,14 +88,9 @@ export function confirmTrial(app, writes, names) {
   const choice = new CanaryChoice(app, async (query) => (await dryRunWrites(writes, query))[0]);
   return dialog({
     title: t("trial.try-title"),
-    content: writes.length > 1 ? h("p", {}, t("trial.one-write")) : [...removalsView(writes, names), choice.element],
-    action: t("trial.start"), cancel: t("shell.cancel"), danger: removesAnything(writes),
+    content: writes.length > 1 ? h("p", {}, t("trial.one-write")) : [removalsView(removalsIn(writes), names), choice.element],
+    action: t("trial.start"), cancel: t("shell.cancel"), danger: removesAnything(removalsIn(writes)),
     isReady: () => choice.accepted,
     collect: () => choice.query,
   });
-}
-
-function removalsView(writes, names) {
-  const keyList = (textKey, keys) => keys.length > 0 && h("p", {}, t(textKey, { what: keys.map((key) => keyName(key, names)).join(", ") }));
-  return [keyList("configuration.sure-removed", writes.flatMap(({ removed }) => removed)), keyList("configuration.sure-unlisted", writes.flatMap(({ unlisted }) => unlisted))];
 }

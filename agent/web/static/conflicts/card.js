@@ -2,14 +2,17 @@
 // choose one value, or merge them by hand.
 
 import { segment, write } from "../api.js";
+import { findingsView } from "../configuration/findings.js";
 import { compareOptions, mergeText } from "../configuration/merge.js";
 import { OptionForm } from "../configuration/option_form.js";
+import { removalsOf, removalsView, removesAnything } from "../configuration/removals.js";
 import { textValue } from "../configuration/values.js";
 import { attr, button, fill, h, isolated, syncChildren, text, uniqueId } from "../dom.js";
 import { diffLines, diffView } from "../history/diff.js";
-import { authorLabel, keyName, TRIAL } from "../history/labels.js";
+import { affectsHosts, authorLabel, keyName, TRIAL } from "../history/labels.js";
 import { formatTime, t } from "../strings.js";
-import { messageText } from "../widgets/command.js";
+import { dialog } from "../widgets/dialog.js";
+import { FormError } from "../widgets/form_error.js";
 import { TextEditor } from "../widgets/text_editor.js";
 
 const OVERRIDES = "overrides";
@@ -38,7 +41,7 @@ export class ConflictCard {
     this.code = h("code", { class: "muted" }, key);
     this.trialState = h("p", { hidden: key !== TRIAL });
     this.table = h("table", { class: "plain values-table", "aria-labelledby": heading }, h("thead", {}, h("tr")), h("tbody"));
-    this.error = h("p", { class: "fault", role: "alert", hidden: true });
+    this.error = new FormError();
     this.changeNotice = h("p", { class: "told-moved", role: "status", hidden: true }, t("conflicts.moved"));
     this.reason = h("input", { id: reason, type: "text", maxlength: 4096, autocomplete: "off", placeholder: t("configuration.reason-why") });
     this.keepAll = button(t("conflicts.keep-all"), () => this.#keepAll(), { class: "primary", "aria-describedby": heading });
@@ -51,8 +54,9 @@ export class ConflictCard {
     this.element = h("li", { class: `card conflict${key === OVERRIDES ? " of-text" : ""}`, "aria-labelledby": heading, "data-key": key },
       h("header", {}, h("h2", {}, this.title), this.code, h("a", { href: app.address("history", { key }) }, t("conflicts.history"))),
       this.trialState, this.offer, this.refusal,
-      h("div", { class: "scrolls" }, this.table), this.changeNotice, this.editing, this.error,
+      h("div", { class: "scrolls" }, this.table), this.changeNotice, this.editing, this.error.element,
       h("div", { class: "row-of-controls" }, h("label", { class: "reason", for: reason }, t("configuration.reason"), this.reason), this.open, this.cancel, this.resolve));
+    this.error.watch(this.element);
   }
 
   /** Whether there is an unsaved merge or reason. */
@@ -172,20 +176,37 @@ export class ConflictCard {
 
   async #choose(dot) {
     const dots = this.#conflict.siblings.map((sibling) => sibling.dot);
-    await this.#resolve({ dots, take: dots.indexOf(dot) + 1 });
+    const index = dots.indexOf(dot);
+    await this.#resolve({ dots, take: index + 1 }, { isRemoval: this.#conflict.siblings[index].value === null });
   }
 
   async #resolveMerge() {
-    await this.#resolve({ dots: this.#conflict.siblings.map(({ dot }) => dot), value: this.#merge.value() });
+    const value = this.#merge.value();
+    await this.#resolve({ dots: this.#conflict.siblings.map(({ dot }) => dot), value }, { isRemoval: value === null });
   }
 
-  async #resolve(body) {
+  /** Ask the user if the dry run `preview` removes or disables something. Return the warnings that were shown, or null to cancel. */
+  async #confirm(preview, isRemoval) {
+    const removals = removalsOf(preview);
+    // The dry run lists neither the defaults and the overrides, nor a removal that is already in effect.
+    if (isRemoval && affectsHosts(this.key)) removals.removed = [...new Set([this.key, ...removals.removed])];
+    if (!removesAnything(removals)) return [];
+    const title = t("conflicts.sure");
+    const content = [removalsView(removals, this.names), findingsView(preview.warnings)];
+    const isConfirmed = await dialog({ title, content, action: t("conflicts.resolve"), cancel: t("shell.cancel"), danger: true });
+    return isConfirmed ? preview.warnings : null;
+  }
+
+  async #resolve(body, { isRemoval = false } = {}) {
     this.#busy = true;
-    this.error.hidden = true;
+    this.error.hide();
     this.#paint();
     try {
       const path = `/v1/conflicts/${segment(this.key)}/resolve`;
-      await write("POST", path, { body: { ...body, reason: this.reason.value.trim() } });
+      const request = { body: { ...body, reason: this.reason.value.trim() } };
+      const shown = await this.#confirm((await write("POST", path, { ...request, dryRun: true })).body, isRemoval);
+      if (shown === null) return;
+      await write("POST", path, { ...request, shown });
       this.#merge = null;
       this.reason.value = "";
       this.#app.notice(t("conflicts.resolved", { name: keyName(this.key, this.names) }));
@@ -203,8 +224,8 @@ export class ConflictCard {
     this.#merge?.showProblems?.(problem.problems);
     const causes = problem.problems.length ? problem.problems : [problem];
     const hints = causes.map(({ hint }) => hint).filter(Boolean).join("; ");
-    messageText(this.error, causes.map(({ message }) => message).join("; "), hints, causes.flatMap(({ steps = [] }) => steps));
-    this.error.hidden = false;
+    const steps = causes.flatMap((cause) => cause.steps ?? []);
+    this.error.show({ message: causes.map(({ message }) => message).join("; "), hint: hints, steps });
   }
 
   // -- merging ---------------------------------------------------------------------------------------------------------
@@ -220,7 +241,8 @@ export class ConflictCard {
   #closeMerge() {
     this.#merge = null;
     if (this.#ended) this.reason.value = "";
-    this.error.hidden = this.changeNotice.hidden = true;
+    this.error.hide();
+    this.changeNotice.hidden = true;
     this.editing.replaceChildren();
     this.#paint();
     if (this.#ended) this.done();

@@ -11,6 +11,7 @@ const PREFIXES = [
 const LUN_PREFIXES = ["wwid/", "ack/_disk/", "ack/_size/"];
 const PART_PREFIXES = ["san/label/", "san/maintenance/"];
 export const TRIAL = "trial";
+export const ACCEPTED = "san/accepted/";
 const TRIAL_STATES = ["open", "continued", "aborted"];
 const MAX_KEYS_SHOWN = 3;
 const MAX_OPTIONS_SHOWN = 2;
@@ -35,6 +36,7 @@ export function keyName(key, names) {
 export function changeName({ key, name, action, options }, names) {
   const values = Object.fromEntries(options.map(({ option, before, after }) => [option, after ?? before]));
   if (/^(cluster\/)?task\//.test(key) && values.operation) return t("history.task", { title: taskTitle(values) });
+  if (key.startsWith(ACCEPTED) && values.message) return t("history.acceptance", { message: values.message });
   return keyName(key, { of: (wwid) => (name && (action === "removed" || names.of(wwid) === wwid) ? name : names.of(wwid)) });
 }
 

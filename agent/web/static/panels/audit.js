@@ -2,13 +2,14 @@
 
 import { get } from "../api.js";
 import { allWarnings, auditVerdict, folded, openFindings, translated } from "../audit_verdict.js";
+import { AcceptanceList } from "../audit_acceptances.js";
 import { answerViews } from "../audit_answers.js";
 import { button, fill, h, isolated, stateIcon, text } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { guestLabel } from "../multipath/guests.js";
 import { abbreviate, describeProblem, nextStep, stepOptions } from "../problems/text.js";
 import { formatTime, language, t, tOr } from "../strings.js";
-import { command, commandView, messageView } from "../widgets/command.js";
+import { commandView, messageView } from "../widgets/command.js";
 
 const HELP = `${t("audit.help")} ${t("shared.old-facts")}`;
 /** The state whose icon and colour each status uses. */
@@ -46,8 +47,15 @@ class Audit {
     this.passedCount = h("summary");
     this.more = h("details", { hidden: true }, this.passedCount, this.passed);
     this.blindSpots = h("section", { class: "prose" });
-    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nav.audit")), this.summary), this.answers, this.examined, h("div", { class: "row-of-controls" }, this.refresh, this.help), this.list, this.layers, this.more, this.blindSpots);
-    this.#load = createLoader(async () => this.#paint(await get("/v1/audit?refresh=0")), app.showError, () => this.#timer !== 0);
+    this.acceptances = new AcceptanceList(app);
+    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nav.audit")), this.summary), this.answers, this.examined, h("div", { class: "row-of-controls" }, this.refresh, this.help), this.list, this.acceptances.element, this.layers, this.more, this.blindSpots);
+    this.#load = createLoader(async () => {
+      const [report, { acceptances }] = await Promise.all([get("/v1/audit?refresh=0"), get("/v1/acceptances")]);
+      this.#paint(report);
+      this.acceptances.update(acceptances);
+    }, app.showError, () => this.#timer !== 0);
+    const concernsAcceptances = ({ keys }) => keys.some((key) => key.startsWith("san/") || key.startsWith("ack/"));
+    for (const kind of ["edit", "late-edit"]) app.live.on(kind, (edit) => this.#timer !== 0 && concernsAcceptances(edit) && this.#load());
   }
 
   show() {
@@ -125,13 +133,13 @@ function problemItem(problem, headlines) {
   const step = nextStep(headline ?? { hint: problem.hint, standard_step: null });
   const langOf = ({ localized }) => ({ lang: localized ? language : "en" });
   const consequences = new Set(problem.warnings.filter(({ code }) => code === problem.code).map(({ consequence }) => consequence));
-  const acceptCommands = problem.acceptable ? [] : problem.warnings.map((warning) => warning.accept_command).filter(Boolean);
+  const acceptable = problem.acceptable ? [] : problem.warnings.filter((warning) => warning.accept_command);
   return item(problem.severity, problem.code, messageView(title.words, langOf(title)), details(
     ...guestEntries(problem),
     ...[...consequences].map((consequence) => [t("audit.consequence"), messageView(consequence)]),
     ...(problem.hint ? [[t("audit.step"), commandView(step.words, langOf(step), stepOptions(problem))]] : []),
     ["ID", h("code", { class: "problem-id" }, problem.id)],
-    ...acceptCommands.map((acceptCommand) => [t("audit.accept"), command(acceptCommand)])));
+    ...acceptable.map((warning) => [t("audit.accept"), acceptView(warning.accept_command, warning.accept_step)])));
 }
 
 function guestEntries({ guests, more_guests: omitted, guests_without_disk: withoutDisk }) {
@@ -152,17 +160,19 @@ function checkItem(check) {
 function gapItems(checks) {
   const gaps = new Map();
   for (const check of checks) {
-    for (const { where, text: reason, cures, accept = [], fold } of folded(check.not_checked.filter((gap) => !gap.is_limit))) {
+    for (const { where, text: reason, cures, accept = [], accept_step: step, fold } of folded(check.not_checked.filter((gap) => !gap.is_limit))) {
       const message = located(where, reason);
       if (!gaps.has(message)) gaps.set(message, { cures, affected: [], commands: [] });
       gaps.get(message).affected.push(check);
-      gaps.get(message).commands.push(...(fold ? [fold.accept_command].filter(Boolean) : accept.map((entry) => entry.command)));
+      const lines = fold ? [fold.accept_command].filter(Boolean) : accept.map((entry) => entry.command);
+      // The step accepts all of these layers, so its button follows the last command.
+      gaps.get(message).commands.push(...lines.map((line, index) => acceptView(line, index === lines.length - 1 && step)));
     }
   }
   return [...gaps].map(([message, { cures, affected, commands }]) => {
     const titles = affected.length === checks.length ? [t("audit.all-checks")] : affected.map((check) => translated(check, "title"));
     const unproven = h("div", { lang: language }, titles.map((title) => h("div", {}, title)));
-    const entries = [...stepEntries(cures, message), ...commands.map((line) => [t("audit.vouch"), command(line)]), [t("audit.unproven"), unproven]];
+    const entries = [...stepEntries(cures, message), ...commands.map((view) => [t("audit.vouch"), view]), [t("audit.unproven"), unproven]];
     return item("not-checked", affected.length === 1 ? affected[0].code : "", inEnglish(message), details(...entries));
   });
 }
@@ -192,10 +202,13 @@ function noteItems(checks, isDetail) {
 
 const inEnglish = (message) => messageView(message, { lang: "en" });
 
-function warningDetails({ accept_command: acceptCommand, text: evidence, where, consequence, cures, accepted }) {
+/** Show the command that accepts a finding, with the button of its typed step. */
+const acceptView = (line, step) => commandView(`\`${line}\``, {}, { steps: step ? [step] : [] });
+
+function warningDetails({ accept_command: acceptCommand, accept_step: step, text: evidence, where, consequence, cures, accepted }) {
   const facts = [[t("audit.evidence"), messageView(evidence)], [t("audit.where"), isolated(where)]];
   if (accepted) return details(...facts, [t("audit.accepted"), isolated(accepted.reason)]);
-  const acceptance = acceptCommand ? [[t("audit.accept"), command(acceptCommand)]] : [];
+  const acceptance = acceptCommand ? [[t("audit.accept"), acceptView(acceptCommand, step)]] : [];
   return details(...facts, [t("audit.consequence"), messageView(consequence)], ...stepEntries(cures, located(where, evidence)), ...acceptance);
 }
 

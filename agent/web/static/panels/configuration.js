@@ -13,7 +13,7 @@ import { StoragesTab } from "../configuration/tabs/storages.js";
 import { buildWrites, confirmTrial, confirmWrites, needsConfirmation } from "../configuration/writes.js";
 import { attr, h, text } from "../dom.js";
 import { focusIsLost, isShown } from "../focus.js";
-import { authorLabel, keyName } from "../history/labels.js";
+import { affectsHosts, authorLabel, keyName } from "../history/labels.js";
 import { createLoader } from "../loaders.js";
 import { lunNames } from "../lun_names.js";
 import { Matrix } from "../multipath/matrix.js";
@@ -46,9 +46,12 @@ class Configuration {
   #focusTarget = null;
   /** The latest loaded versions, including changes by others: `{document, digest, text, textDigest}`. */
   #theirs = {};
-  #lastAuthor = "";
+  /** The authors of the edits that the draft lacks, for the sections and for the text of the overrides. */
+  #editors = { sections: new Set(), text: new Set() };
   #savedProblems = [];
   #validation = { problems: [], error: null };
+  /** The pending sections as they were last validated. */
+  #validated = new Map();
   #timer = 0;
   #saving = false;
   /** Writes that were sent but whose outcome is unknown, each with its `error`. */
@@ -104,7 +107,8 @@ class Configuration {
     this.problems = h("section", { class: "card told", "aria-label": t("configuration.standing"), hidden: true }, h("h2", {}, t("configuration.standing")), h("ul", { class: "faults" }));
     this.body = h("div", { class: "parts", on: { focusin: ({ target }) => (this.#lastFocused = target) } });
     this.bar = new SaveBar({ save: () => this.#save(), tryFirst: () => this.#save({ asTrial: true }), discard: () => this.#discard(), preview: () => this.#app.go("configuration", { part: "preview" }), goTo: (finding) => this.#app.go("configuration", { part: partOf(finding.key), key: finding.key, option: finding.option }) });
-    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("configuration.title")), this.summary), this.tabs, this.readOnly, this.changed, this.problems, this.body, this.bar.element);
+    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("configuration.title")), this.summary), this.tabs, this.readOnly, this.problems, this.body, this.bar.element);
+    this.bar.element.prepend(this.changed); // the top of a long form is out of sight
   }
 
   async #initialize() {
@@ -126,7 +130,7 @@ class Configuration {
     draft.on("changed", () => this.#onEdit());
     matrix.on("changed", () => this.#visible && this.#part === "luns" && this.#parts.luns.refresh());
     for (const kind of RELOAD_EVENTS) app.live.on(kind, this.load);
-    app.live.on("edit", (edit) => (this.#lastAuthor = authorLabel(edit)));
+    for (const kind of ["edit", "late-edit"]) app.live.on(kind, (edit) => this.#noteEditor(edit));
     app.conflicts.on("changed", () => this.#update());
     for (const kind of ["state", "me"]) app.live.on(kind, () => this.#update());
     matrix.load();
@@ -167,8 +171,18 @@ class Configuration {
     this.#detectSaved();
     if (!this.#draft.dirty) this.#draft.rebase(this.#theirs.document, config.digest);
     if (!this.#parts.overrides.dirty) this.#parts.overrides.rebase(overrides.body.text, overrides.digest);
+    for (const [part, isOutdated] of Object.entries(this.#outdated)) if (!isOutdated) this.#editors[part].clear();
     this.#update();
     this.#focusRequested();
+  }
+
+  /** Remember the author of an edit. Tasks, acceptances and maintenance are edits too, but change nothing that a draft is based on. */
+  #noteEditor(edit) {
+    for (const key of edit.keys.filter(affectsHosts)) this.#editors[key === OVERRIDES ? "text" : "sections"].add(authorLabel(edit));
+  }
+
+  #editorsOf(...parts) {
+    return [...new Set(parts.flatMap((part) => [...this.#editors[part]]))].join(", ");
   }
 
   /** Treat pending changes that the latest version already contains as saved. Either the response was lost, or another user made the same change. */
@@ -204,19 +218,21 @@ class Configuration {
   async #mergeLatest() {
     if (!this.#visible) return this.#postpone();
     const { sections, text: overrides } = this.#outdated;
-    const by = this.#lastAuthor;
     if (sections) {
       const { document, digest } = this.#theirs;
+      const by = this.#editorsOf("sections");
       const merged = await mergeSectionsDialog({ base: this.#draft.base, mine: this.#draft.document(), theirs: document, names: this.#names, by });
       if (merged === null) return false;
       this.#draft.rebase(document, digest, merged);
+      if (!this.#outdated.sections) this.#editors.sections.clear();
     }
     if (overrides) {
       const { text: theirs, textDigest } = this.#theirs;
       const part = this.#parts.overrides;
-      const merged = await mergeTextDialog({ base: part.base, mine: part.text, theirs, by });
+      const merged = await mergeTextDialog({ base: part.base, mine: part.text, theirs, by: this.#editorsOf("text") });
       if (merged === null) return false;
       part.rebase(theirs, textDigest, merged);
+      if (!this.#outdated.text) this.#editors.text.clear();
     }
     this.#uncertainWrites = [];
     this.#onEdit();
@@ -240,13 +256,26 @@ class Configuration {
 
   /** Validate the current draft with a dry run. */
   async #check() {
-    if (!this.#draft.dirty || this.#locked || this.#saving || this.#outdated.sections) return;
+    if (!this.#draft.dirty || this.#locked || this.#saving) return;
+    if (this.#outdated.sections) return this.#dropOldFindings();
     const validated = this.#draft.snapshot();
     const [result] = await dryRunWrites(this.#writes().slice(0, 1));
     const current = this.#draft.snapshot();
     if (current.size !== validated.size || [...current].some(([key, options]) => validated.get(key) !== options)) return;
-    if (result instanceof Problem && result.code === "stale-digest") return void this.load();
+    if (result instanceof Problem && result.code === "stale-digest") {
+      this.#dropOldFindings();
+      return void this.load();
+    }
     this.#validation = result instanceof Problem ? { problems: result.problems, error: result.problems.length ? null : result } : { problems: result.warnings, error: null };
+    this.#validated = validated;
+    this.#update();
+  }
+
+  /** Drop the findings of the sections that have changed since their validation. The agent cannot validate an outdated draft. */
+  #dropOldFindings() {
+    const current = this.#draft.snapshot();
+    const problems = this.#validation.problems.filter(({ key }) => current.has(key) && current.get(key) === this.#validated.get(key));
+    this.#validation = { problems, error: null };
     this.#update();
   }
 
@@ -276,7 +305,7 @@ class Configuration {
     this.readOnly.hidden = this.#app.me?.may_write !== false;
     const { sections, text: overrides } = this.#outdated;
     this.changed.hidden = this.#saving || !((sections && this.#draft.dirty) || (overrides && this.#parts.overrides.dirty));
-    text(this.changed.firstElementChild, t("configuration.moved", { by: this.#lastAuthor || t("configuration.three.somebody") }));
+    text(this.changed.firstElementChild, t("configuration.moved", { by: this.#editorsOf("sections", "text") || t("configuration.three.somebody") }));
     paintGroupedFindings(this.problems.lastElementChild, this.#savedProblems);
     this.problems.hidden = this.#savedProblems.length === 0;
     this.#paintCounts();
@@ -318,6 +347,7 @@ class Configuration {
     this.#saving = true;
     const { reason } = this.bar;
     const writes = this.#writes(reason);
+    const sent = JSON.stringify(this.#draft.changes());
     this.#update();
     try {
       const outcome = await this.#write(writes, asTrial);
@@ -328,6 +358,7 @@ class Configuration {
       this.#onEdit(); // the user may have typed during the save
     } catch (error) {
       await this.#handleRejection(error);
+      if (JSON.stringify(this.#draft.changes()) !== sent) this.#onEdit(); // the user may have corrected the value during the save
     } finally {
       this.#saving = false;
       this.#update();

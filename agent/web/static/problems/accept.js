@@ -28,9 +28,8 @@ export async function acceptProblems(ids) {
   }
 
   await loadPlan();
-  // Only an acceptance of paths can expire.
-  durationField.hidden = plan.silenced.some(({ revocable }) => revocable);
-  if (!durationField.hidden) {
+  durationField.hidden = plan.silenced.some(({ kind }) => kind === "standby"); // a property of the array, which cannot expire
+  if (!durationField.hidden && plan.silenced.some(({ revocable }) => !revocable)) {
     duration.value = DEFAULT_DURATION;
     await loadPlan();
   }

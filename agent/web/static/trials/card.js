@@ -8,9 +8,12 @@
 
 import { get, Problem, segment, write } from "../api.js";
 import { paintGroupedFindings } from "../configuration/findings.js";
+import { removalsOf, removalsView } from "../configuration/removals.js";
+import { dryRunWrites } from "../configuration/tabs/preview.js";
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
 import { shortEditId } from "../history/labels.js";
 import { Rollout } from "../history/rollout.js";
+import { lunNames } from "../lun_names.js";
 import { formatTime, t } from "../strings.js";
 import { messageText } from "../widgets/command.js";
 import { dialog } from "../widgets/dialog.js";
@@ -110,9 +113,11 @@ export class TrialCard {
     const reason = h("input", { type: "text", maxlength: 4096, name: "reason", autocomplete: "off" });
     const shownVerdict = this.#verdict;
     const isRisky = action === "continue" && shownVerdict !== "passed";
+    const effect = h("div", {}, h("p", {}, t(`trial.what.${action}`)));
+    if (action === "abort") this.#showRemovals(effect);
     await dialog({
       title: t(`trial.ask.${action}`),
-      content: [h("p", {}, t(`trial.what.${action}`)), isRisky && h("p", { class: "fault" }, t("trial.not-passed")), h("label", { class: "field" }, t("history.revert.reason"), reason)],
+      content: [effect, isRisky && h("p", { class: "fault" }, t("trial.not-passed")), h("label", { class: "field" }, t("history.revert.reason"), reason)],
       action: t(`trial.do.${action}`),
       cancel: t("shell.cancel"),
       danger: isRisky,
@@ -122,6 +127,12 @@ export class TrialCard {
         await this.#end(action, reason.value);
       },
     });
+  }
+
+  /** Add what an abort would remove. The dialog does not wait for this, because the abort may be the way out of an outage. */
+  async #showRemovals(element) {
+    const [preview] = await dryRunWrites([{ method: "POST", path: `${this.#path}/abort`, content: { body: {} } }]);
+    if (!(preview instanceof Problem)) element.append(removalsView(removalsOf(preview), lunNames(this.#app)) ?? "");
   }
 
   async #end(action, reason) {

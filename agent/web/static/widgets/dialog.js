@@ -1,7 +1,7 @@
 // The modal dialog, which has its own entry in the browser history.
 
 import { attr, button, h, uniqueId } from "../dom.js";
-import { messageText } from "./command.js";
+import { FormError } from "./form_error.js";
 
 /** The panel in which a button was last pressed. A dialog may have to wait for the agent, and the user can switch panels in that time. */
 let requestingPanel = null;
@@ -47,9 +47,9 @@ export function dialog({ title, content, action, cancel, collect = () => true, c
   if (requestingPanel?.hidden) return Promise.resolve(null);
   return new Promise((resolve) => {
     const heading = uniqueId("dialog");
-    const error = h("p", { class: "fault", role: "alert", hidden: true });
+    const error = new FormError();
     const submitButton = h("button", { type: "submit", class: danger ? "danger" : "primary" }, action);
-    const form = h("form", { method: "dialog" }, h("h2", { id: heading }, title), content, error,
+    const form = h("form", { method: "dialog" }, h("h2", { id: heading }, title), content, error.element,
       h("div", { class: "actions" }, button(cancel, () => end(), { class: "quiet" }), submitButton));
     const element = h("dialog", { class: "dialog", "aria-labelledby": heading, tabindex: "-1" }, form);
     let result = null;
@@ -75,6 +75,7 @@ export function dialog({ title, content, action, cancel, collect = () => true, c
       updateAction();
     };
     const updateAction = () => (submitButton.disabled = running || !isReady());
+    error.watch(form);
     form.addEventListener("change", updateAction);
     updateAction();
     form.addEventListener("submit", async (event) => {
@@ -89,8 +90,7 @@ export function dialog({ title, content, action, cancel, collect = () => true, c
       } catch (problem) {
         setBusy(false);
         submitButton.focus();
-        messageText(error, problem.message, problem.hint, problem.steps);
-        error.hidden = false;
+        error.show(problem);
       }
     });
     element.addEventListener("cancel", (event) => {

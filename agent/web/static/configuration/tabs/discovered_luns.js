@@ -5,6 +5,7 @@ import { attr, button, h, isolated, syncChildren, text, uniqueId } from "../../d
 import { createLoader } from "../../loaders.js";
 import { compare, formatSize, t } from "../../strings.js";
 import { LunSearch } from "../../widgets/lun_search.js";
+import { FormError } from "../../widgets/form_error.js";
 import { WWID } from "../draft.js";
 
 const RELOAD_EVENTS = ["lun", "cell", "cells", "node", "edit", "late-edit", "task-step", "more", "resumed", "gap"];
@@ -63,11 +64,12 @@ export class DiscoveredLuns {
     const alias = uniqueId("alias");
     this.wwid = h("input", { id: wwid, type: "text", class: "mono", autocomplete: "off", spellcheck: "false", maxlength: 127, required: true });
     this.alias = h("input", { id: alias, type: "text", autocomplete: "off", spellcheck: "false", maxlength: 127 });
-    this.manualError = h("p", { class: "fault", role: "alert", hidden: true });
+    this.manualError = new FormError();
     this.manualAdd = h("button", { type: "submit" }, t("configuration.add"));
     this.manualForm = h("form", { class: "add-form", "aria-label": t("configuration.add-typed") },
       h("label", { class: "field", for: wwid }, t("configuration.column.wwid"), this.wwid),
-      h("label", { class: "field", for: alias }, t("configuration.column.alias"), this.alias), this.manualAdd, this.manualError);
+      h("label", { class: "field", for: alias }, t("configuration.column.alias"), this.alias), this.manualAdd, this.manualError.element);
+    this.manualError.watch(this.manualForm);
     this.manualForm.addEventListener("submit", (event) => {
       event.preventDefault();
       this.#addManually();
@@ -221,10 +223,9 @@ export class DiscoveredLuns {
   #addManually() {
     const wwid = this.wwid.value.trim();
     const alias = this.alias.value.trim();
-    const exists = this.#draft.get(WWID + wwid) !== null;
-    this.manualError.hidden = !exists;
-    if (exists) {
-      text(this.manualError, t("configuration.there-already", { name: wwid }));
+    this.manualError.hide();
+    if (this.#draft.get(WWID + wwid) !== null) {
+      this.manualError.show({ message: t("configuration.there-already", { name: wwid }) });
       return;
     }
     this.#draft.put(WWID + wwid, alias ? { alias } : {});

@@ -5,7 +5,8 @@ import { stateLabel } from "../../multipath/cells.js";
 import { compare, formatSize, orUnknown, t } from "../../strings.js";
 import { LunSearch } from "../../widgets/lun_search.js";
 import { RovingTabindex } from "../../widgets/roving_tabindex.js";
-import { WWID } from "../draft.js";
+import { DEFAULTS, WWID } from "../draft.js";
+import { ValuesInEffect } from "../in_effect.js";
 import { OptionForm, paintFindings } from "../option_form.js";
 import { DiscoveredLuns } from "./discovered_luns.js";
 
@@ -159,6 +160,7 @@ class LunRow {
     this.draft = draft;
     this.model = model;
     this.form = null;
+    this.needsValues = false;
     this.alias = h("input", { type: "text", class: "alias", "aria-label": t("configuration.alias-of", { wwid }), placeholder: t("configuration.no-alias"), autocomplete: "off", spellcheck: "false", maxlength: 127, id: uniqueId("alias") });
     this.alias.addEventListener("input", () => draft.set(key, "alias", this.alias.value.trim()));
     this.findings = h("ul", { class: "faults", id: uniqueId("faults") });
@@ -198,8 +200,10 @@ class LunRow {
   /** Return the options row, creating it on first use. */
   details() {
     if (!this.optionsRow) {
+      this.values = new ValuesInEffect(this.app, this.key.slice(WWID.length), () => this.needsValues, () => this.paintForm());
       this.form = new OptionForm({
         model: this.model, skip: INLINE_OPTIONS,
+        defaults: () => this.draft.get(DEFAULTS), inEffect: (name) => this.values.describe(name),
         read: () => this.draft.get(this.key), before: () => this.draft.base.get(this.key),
         write: (option, value) => this.draft.set(this.key, option, value),
       });
@@ -238,7 +242,11 @@ class LunRow {
     if (open || this.optionsRow) {
       this.details();
       this.optionsRow.hidden = removed;
-      this.form.update(findings, locked);
+      this.paintForm = () => this.form.update(findings, locked);
+      this.paintForm();
     }
+    const neededValues = this.needsValues;
+    this.needsValues = open && draft.base.has(key);
+    if (this.needsValues && !neededValues) this.values.load();
   }
 }

@@ -5,6 +5,7 @@ import { attr, button, h, isolated, syncChildren, text, uniqueId } from "../../d
 import { createLoader } from "../../loaders.js";
 import { stateLabel } from "../../multipath/cells.js";
 import { codeText, compare, formatSize, t } from "../../strings.js";
+import { FormError } from "../../widgets/form_error.js";
 import { STORAGE, WWID } from "../draft.js";
 import { OptionForm, paintFindings } from "../option_form.js";
 
@@ -38,11 +39,12 @@ export class StoragesTab {
     const [type, id] = [uniqueId("type"), uniqueId("id")];
     this.type = h("select", { id: type }, types.map((word) => h("option", { value: word }, word)));
     this.id = h("input", { id, type: "text", autocomplete: "off", spellcheck: "false", maxlength: 100, required: true });
-    this.error = h("p", { class: "fault", role: "alert", hidden: true });
+    this.error = new FormError();
     this.add = h("form", { class: "card add-form", "aria-label": t("configuration.add-storage") },
       h("label", { class: "field", for: type }, t("configuration.column.type"), this.type),
       h("label", { class: "field", for: id }, t("configuration.column.id"), this.id),
-      h("button", { type: "submit" }, t("configuration.add-storage")), this.error);
+      h("button", { type: "submit" }, t("configuration.add-storage")), this.error.element);
+    this.error.watch(this.add);
     this.add.addEventListener("submit", (event) => {
       event.preventDefault();
       this.#add();
@@ -84,10 +86,9 @@ export class StoragesTab {
   #add() {
     const id = this.id.value.trim();
     const key = STORAGE + id;
-    const exists = this.#draft.get(key) !== null;
-    this.error.hidden = !exists;
-    if (exists) {
-      text(this.error, t("configuration.there-already", { name: id }));
+    this.error.hide();
+    if (this.#draft.get(key) !== null) {
+      this.error.show({ message: t("configuration.there-already", { name: id }) });
       return;
     }
     this.#draft.put(key, { type: this.type.value });
