@@ -141,6 +141,19 @@ def link_name(link: Path) -> str:
 def device_location(sysfs: Path, link: str | Path) -> str:
     """Return the place below `sysfs` to which a link leads, such as `/devices/pci0000:00/0000:00:17.0/ata1`."""
     try:
-        return os.path.realpath(link).removeprefix(os.path.realpath(sysfs))
+        return _real_path(link).removeprefix(_real_path(sysfs))
     except (OSError, ValueError):  # a link has vanished while it was followed
         return ""
+
+
+def _real_path(path: str | Path) -> str:
+    """Like `os.path.realpath`, which needs some 30 system calls for a disk in sysfs. The kernel resolves an existing path in three."""
+    try:
+        descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
+        try:
+            resolved = os.readlink(f"/proc/self/fd/{descriptor}")  # noqa: PTH115
+        finally:
+            os.close(descriptor)
+    except OSError:
+        return os.path.realpath(path)
+    return os.path.realpath(path) if resolved.endswith(" (deleted)") else resolved

@@ -86,7 +86,8 @@ def test_the_readers_open_only_captured_attributes(tmp_path: Path, monkeypatch: 
 
     def recording(real):
         def record(path, *args, **kwargs):
-            opened.add(path)
+            if args[:1] != (os.O_PATH | os.O_CLOEXEC,):  # that only resolves a link
+                opened.add(path)
             return real(path, *args, **kwargs)
 
         return record
