@@ -27,6 +27,7 @@ from agent.responses.problems import ClusterProblemJson, ListedProblemJson, Prob
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.cells.path_reasons import Reason
+from apply.cells.situations import MapCell
 from apply.health.classify import USABLE
 from apply.host.identity.transports import is_nvme
 from store.codes.advice import steps_json
@@ -123,14 +124,19 @@ def _luns_by_path(problem: Problem, view: ClusterView) -> dict[_UnwellPath, set[
     own_links = problem.outage.links if problem.outage is not None and problem.outage.parts else None
     luns = defaultdict(set)
     for node, names in problem.places_of_paths.items():
-        for kind, name in product(KINDS_WITH_PATHS, names):
-            row = view.matrix.rows(kind).get(name)
+        known: dict[object, list[_UnwellPath]] = {}
+        for rows, name in product(map(view.matrix.rows, KINDS_WITH_PATHS), names):
+            row = rows.get(name)
             cell = row.nodes[node].cell if row is not None and node in row.nodes else None
             if cell is None:
                 continue
-            for path, state in _unwell_paths(cell.read(MapDetail)):
-                if own_links is None or _leads_over(own_links, node, path):
-                    luns[_UnwellPath(node, path, state)].add(name)
+            # Maps with the same situation and target have the same paths.
+            key = (cell.situation, cell.inventory.target) if isinstance(cell, MapCell) else cell.key
+            if key not in known:
+                paths = (_UnwellPath(node, *path) for path in _unwell_paths(cell.read(MapDetail)))
+                known[key] = [path for path in paths if own_links is None or _leads_over(own_links, node, path.id)]
+            for path in known[key]:
+                luns[path].add(name)
     return luns
 
 
