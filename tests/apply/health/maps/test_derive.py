@@ -11,7 +11,7 @@ from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.cells.multipath_map import ReportedAcceptance
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun
-from apply.health.baseline import Acceptance, Baseline, apply_acceptance
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance, learn_paths
 from apply.health.maps.derive import DerivedCells
 from apply.health.maps.inputs import MapUsage, PollInputs
 from apply.multipathd.topology import DaemonPath, Map, PathGroup, Topology, parse_paths, parse_topology
@@ -131,7 +131,9 @@ def test_the_active_acceptance_is_reported() -> None:
     assert (cell(one).detail["acked"], cell(missing).state, cell(missing).detail["acked"]) == (reported, "missing", reported)
     assert (cell(late).detail["acked"], cell(late).detail["missing_paths"]) == (None, ["fc:0xa>0xaaaa"]), "it has run out"
     both = only(view([a_map(fc("sda"), fc("sdb"))]), baselines=accepted)
-    assert (both.detail["acked"], both.detail["paths"]["expected"]) == (reported, 2), "more was learned; the rest stays let go"
+    assert (both.detail["acked"], both.detail["paths"]["expected"]) == (None, 2), "the dropped path has returned"
+    partly = learn_paths(apply_acceptance(Baseline(("a", "b", "c")), Acceptance("dot", ("a",)), 0.0), ["a", "b"], 1.0, 0)
+    assert partly.identities == ("a", "b") and partly.reported_acceptance() is not None, "one path is still dropped"
     assert only(view(there), baselines=LEARNED).detail["acked"] is None
 
 

@@ -34,7 +34,7 @@ def test_a_path_is_expected_after_a_minute_and_what_its_loss_uncovered_is_no_lon
         with night.stopped("n2"):
             night.restore(seconds=0)
         night.cluster.wait(SETTLED + 10)
-        assert [item["kind"] for item in acceptances(night)] == ["paths"]
+        assert acceptances(night) == []
         night.fail("n2-hba1", vanish=True, seconds=SETTLED)
         assert [item["id"] for item in problems(night)] == [problem["id"]]
 
