@@ -1,4 +1,4 @@
-"""A unix socket on this machine that leads to a unix socket in a guest."""
+"""A unix socket on this machine that leads to a unix socket or a loopback port in a guest."""
 
 import contextlib
 import select
@@ -13,8 +13,8 @@ from scripts.hostlab.machine import Guest
 
 
 @contextlib.contextmanager
-def forwarded(guest: Guest, path: str) -> Iterator[Path]:
-    """Yield the path of a private socket whose connections are forwarded to `path` in the guest."""
+def forwarded(guest: Guest, path: str | int) -> Iterator[Path]:
+    """Yield the path of a private socket whose connections are forwarded to `path` in the guest. A number is a TCP port."""
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:

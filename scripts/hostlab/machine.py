@@ -226,8 +226,8 @@ class Guest:
         half_rtt, offset = min(samples)
         return offset, half_rtt
 
-    def pipe(self, path: str, seconds: float = 30.0) -> socket.socket:
-        """Return a connection to a unix socket in the guest. Raises OSError if it is refused."""
+    def pipe(self, path: str | int, seconds: float = 30.0) -> socket.socket:
+        """Return a connection to a unix socket in the guest, or to a TCP port on its loopback address. Raises OSError if it is refused."""
         connection = self.network.connect(Net.MANAGEMENT.address(self.number), PORT)
         try:
             connection.settimeout(seconds)

@@ -1,13 +1,12 @@
 """Fixtures for a browser, a live cluster, and logged-in pages that must finish without errors."""
 
 import os
-import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-from playwright.sync_api import Browser, Page, expect, sync_playwright
+from playwright.sync_api import Browser, Page, expect
 
 from scripts.cluster.nodes import Cluster, Node, running
 from scripts.cluster.patience import patient
@@ -15,19 +14,10 @@ from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import add_luns, label_ports
 from scripts.cluster.scenario import load_sample, write_sample_luns
 from tests.browser.axe import broken_rules, source
+from tests.browser.chromium import running_chromium
 from tests.browser.sample import Sample, config_text
 from tests.browser.visit import Visit
 
-ARGUMENTS = (
-    "--headless",
-    "--no-sandbox",
-    "--disable-gpu",
-    "--disable-quic",
-    "--no-first-run",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--disable-sync",
-)
 CHECKS = Path(__file__).with_name("checks.js").read_text()
 SCREENSHOTS = Path(__file__).parents[2] / "docs" / "images"
 WAIT_MS = patient(10_000)
@@ -48,19 +38,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="session")
 def browser() -> Iterator[Browser]:
-    """Debian's Chromium. Without it the tests are skipped, or fail if PATHMESH_REQUIRE_BROWSER=1 is set.
-
-    The headless shell is preferred. It has the same engine but builds no window for each page, which saves 40 % of the CPU time.
-    """
-    program = shutil.which("chromium-headless-shell") or shutil.which("chromium")
-    if program is None:
-        if os.environ.get("PATHMESH_REQUIRE_BROWSER") == "1":
-            pytest.fail("there is no chromium: apt install chromium")
-        pytest.skip("needs chromium: apt install chromium")
-    with sync_playwright() as playwright:
-        started = playwright.chromium.launch(executable_path=program, args=list(ARGUMENTS))
+    """One browser for all tests."""
+    with running_chromium() as started:
         yield started
-        started.close()
 
 
 @pytest.fixture(scope="session")

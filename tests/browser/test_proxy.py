@@ -1,47 +1,19 @@
 """The page through a real nginx with TLS, configured with the shipped example."""
 
 import contextlib
-import os
-import shutil
-import socket
-import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
 from playwright.sync_api import Page
 
 from scripts.cluster.nodes import Cluster, Node, wait_for
-from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, device
 from tests.browser.navigation import open_panel
+from tests.browser.nginx import running_nginx
 
-EXAMPLE = Path(__file__).parents[2] / "packaging" / "pathmesh.nginx.conf"
-HOST = "pathmesh.localhost"
-"""Chromium resolves this name to the loopback without DNS. For the agent, it is not a loopback name."""
-MAIN_CONFIG = """
-daemon off;
-master_process off;
-pid nginx.pid;
-error_log error.log info;
-events {}
-http {
-    access_log access.log;
-    gzip on;
-    client_body_temp_path body;
-    proxy_temp_path proxy;
-    fastcgi_temp_path fastcgi;
-    uwsgi_temp_path uwsgi;
-    scgi_temp_path scgi;
-    include site.conf;
-}
-"""
 FAILED_WRITE = """async () => {
   const { write } = await import("/static/api.js");
   return write("POST", "/v1/config/wwids", { body: {} }).catch((problem) => problem.uncertain);
@@ -57,29 +29,6 @@ class Proxy:
     prefix: Path
 
 
-def write_certificate(directory: Path) -> None:
-    key, name, now = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string(f"CN={HOST}"), datetime.now(UTC)
-    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now - timedelta(days=1), now + timedelta(days=1))
-    pem = serialization.Encoding.PEM
-    (directory / "pathmesh.pem").write_bytes(builder.sign(key, hashes.SHA256()).public_bytes(pem))
-    (directory / "pathmesh.key").write_bytes(key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
-
-
-def write_site(prefix: Path, port: int, node: Node) -> None:
-    """Write the example with this test's name, ports and certificate, and no other change."""
-    site = EXAMPLE.read_text()
-    for shipped, own in {
-        "listen 443 ": f"listen 127.0.0.1:{port} ",
-        "pathmesh.example.org": HOST,
-        "127.0.0.1:480": f"127.0.0.1:{node.web_port}",
-        "/etc/ssl/certs": str(prefix),
-        "/etc/ssl/private": str(prefix),
-    }.items():
-        assert shipped in site
-        site = site.replace(shipped, own)
-    (prefix / "site.conf").write_text(site)
-
-
 def restart_with(node: Node, settings: Any) -> None:
     node.stop()
     node.settings = settings
@@ -89,21 +38,10 @@ def restart_with(node: Node, settings: Any) -> None:
 
 @pytest.fixture
 def proxy(cluster: Cluster, sample: Any, tmp_path: Path) -> Iterator[Proxy]:
-    program = shutil.which("nginx") or shutil.which("/usr/sbin/nginx")
-    if program is None:
-        assert os.environ.get("PATHMESH_REQUIRE_TOOLS") != "1", "nginx is not installed"
-        pytest.skip("needs nginx: apt install nginx")
-    node, [port] = cluster.nodes[0], free_ports(1)
-    url = f"https://{HOST}:{port}"
-    write_certificate(tmp_path)
-    write_site(tmp_path, port, node)
-    (tmp_path / "nginx.conf").write_text(MAIN_CONFIG)
-    with contextlib.ExitStack() as stack:
-        nginx = stack.enter_context(subprocess.Popen([program, "-p", tmp_path, "-c", "nginx.conf", "-e", "stderr"]))
-        stack.callback(nginx.kill)
+    node = cluster.nodes[0]
+    with running_nginx(tmp_path, f"127.0.0.1:{node.web_port}") as url, contextlib.ExitStack() as stack:
         stack.callback(restart_with, node, node.settings)
         restart_with(node, {**node.settings, "web": {"public_url": url}})
-        wait_for("nginx listens", lambda: socket.create_connection(("127.0.0.1", port), 1).close() or True)
         sample.settle()
         yield Proxy(node, url, tmp_path)
 

@@ -89,10 +89,10 @@ class Handler(socketserver.BaseRequestHandler):
         data = json.dumps(answer).encode()
         self.request.sendall(_LENGTH.pack(len(data)) + data)
 
-    def _pipe(self, path: str) -> None:
-        inner = socket.socket(socket.AF_UNIX)
+    def _pipe(self, path: str | int) -> None:
+        inner = socket.socket(socket.AF_INET if isinstance(path, int) else socket.AF_UNIX)
         try:
-            inner.connect(path)
+            inner.connect(("127.0.0.1", path) if isinstance(path, int) else path)
         except OSError as fault:
             self._answer({"fault": f"{path}: {fault}"})
             return
