@@ -111,6 +111,22 @@ def test_a_planned_outage_begins_once_and_ends_although_the_agent_restarts(three
     assert outage_events(n1) == [("cause-began", True), ("cause-ended", True)]
 
 
+def test_a_restarted_agent_does_not_end_an_outage_before_the_other_nodes_have_reported(three: VirtualNodes) -> None:
+    n1, *others = three.nodes
+    three.wait(REPORT_WAIT_SECONDS)
+    change_port(three.nodes, "fail")
+    three.wait_for("the outage is logged", lambda: outage_events(n1))
+    for node in three.nodes:
+        node.stop()
+    change_port([n1], "reinstate")
+    n1.start_agent()
+    three.wait(REPORT_WAIT_SECONDS / 3)
+    for node in others:
+        node.start_agent()
+    three.wait(2 * REPORT_WAIT_SECONDS)
+    assert outage_events(n1) == [("cause-began", False)]
+
+
 def test_the_maintenance_of_a_node_does_not_end_the_outage_of_its_port(three: VirtualNodes) -> None:
     n1, n2, _ = three.nodes
     three.wait(REPORT_WAIT_SECONDS)
