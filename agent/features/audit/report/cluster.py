@@ -47,7 +47,7 @@ _LATE = caveat(
 _TOO_OLD = caveat("other-version", "the node's version of Pathmesh is too old, so its report does not count", steps.UPGRADE)
 _NO_REPORT = caveat("node-unreachable", "the node has no current report", steps.START_NODE)
 _IN_MAINTENANCE = caveat(
-    "maintenance", "the node is in maintenance", "End the node's maintenance, or run `pathmesh audit --strict` <place:on that node>"
+    "maintenance", "the node is in maintenance", f"{steps.AFTER_MAINTENANCE}, or run `pathmesh audit --strict` <place:on that node>"
 )
 _REPORTED_ELSEWHERE = SETUP_CODES.union(check.code for check in CHECKS)
 """The codes of the status that another check of the audit reports."""

@@ -249,6 +249,7 @@ def test_a_cluster_answers_through_a_maintenance_and_an_outage():
 
         site.run("node", "maintenance", "n1", "on", "--reason", "reboot")
         assert site.json("audit")["answers"]["reboot"]["by_node"] == {"n1": "cannot-tell", "n2": "yes", "n3": "yes"}
+        assert "Repeat the audit after the node's maintenance, or run" in " ".join(site.text("audit").split())
         strict = site.run("audit", "--strict", "-o", "json")
         assert (strict.returncode, json.loads(strict.stdout)["answers"]["reboot"]["answer"]) == (0, "yes")
         site.run("node", "maintenance", "n1", "off")
