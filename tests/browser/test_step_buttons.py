@@ -1,11 +1,12 @@
 """The buttons of typed steps: which commands get one, and that each opens its dialog without writing."""
 
+import re
 from typing import Any
 
-from playwright.sync_api import Page, expect
+from playwright.sync_api import Page, Request, Route, expect
 
 from agent.cli.root import root
-from scripts.cluster.nodes import Cluster
+from scripts.cluster.nodes import Cluster, wait_for
 from store.codes.advice import Advice, Role, Step, steps_json
 from store.codes.hints import fill_placeholders
 from store.codes.table import CODE_TABLE
@@ -22,6 +23,8 @@ TABLE = """async () => {
   return Object.entries(OPERATIONS).map(([name, { options }]) => [name, Object.keys(options)]);
 }"""
 VALUES = {"LUN": "vm-01", "WWID": "3600a01", "NODE": "n2", "ID": "0000000a"}
+SILENCED = {"kind": "check", "revocable": True, "where": "n1", "message": "one fabric", "paths": [], "ends": "It ends never"}
+ACCEPTANCE = {"silenced": [SILENCED], "remaining": [], "shown": "a-plan"}
 OVERRIDES = {"--dead", "--lose-queued-writes", "--with-volumes", "--force", "--even-if-unsafe", "--ignore-node", "--allow-removals"}
 
 
@@ -45,7 +48,7 @@ def test_which_steps_of_all_codes_get_a_button(cluster: Cluster, visit: Any) -> 
         assert set(options) <= {option for parameter in command.params for option in parameter.opts} - OVERRIDES, name
 
     templates = list({step: None for entry in CODE_TABLE.values() for step in entry.advice.steps})
-    assert {offer[0] for offers in offered(page, templates) for offer in offers} == {"defaults set", "lun rescan"}
+    assert {offer[0] for offers in offered(page, templates) for offer in offers} == {"defaults set", "lun rescan", "san label"}
     filled = [step._replace(template=fill_placeholders(step.template, VALUES)) for step in templates]
     names = set()
     for step, offers in zip(filled, offered(page, filled), strict=True):
@@ -53,14 +56,15 @@ def test_which_steps_of_all_codes_get_a_button(cluster: Cluster, visit: Any) -> 
             command
             for command in step.commands
             if command.name in table
-            and (command.arguments or command.name == "lun rescan")
+            and (command.arguments or command.name in ("lun rescan", "san label"))
             and {word for word in command.arguments if word.startswith("-")} <= set(table[command.name])
         ]
         is_safe = step.role not in (Role.LOSES_DATA, Role.QUOTED, Role.BY_HAND)
         expected = [[command.name, *command.arguments] for command in dict.fromkeys(fitting) if is_safe]
         assert [[word for word in offer if word is not True] for offer in offers] == expected, step
         for name, *arguments in expected:
-            parse([*name.split(), *arguments])
+            if arguments or name != "san label":  # the admin chooses the ports
+                parse([*name.split(), *arguments])
             names.add(name)
     assert names >= {"accept", "lun accept", "lun rescan", "lun resize", "lun retire"}
 
@@ -77,6 +81,11 @@ def test_which_steps_of_all_codes_get_a_button(cluster: Cluster, visit: Any) -> 
         "lun set vm-01 alias=",
         "storage set vg base=STORAGE:WWID",
         "lun accept vm-01",
+        "lun rm LUN",
+        "storage add lvm ID vgname=vg",
+        "storage add lvm vg vgname",
+        "san label CT0.FC0",
+        "san label PORT --array site-1",
         "accept 0a --reason 'by design'",
         "accept 0a --revoke",
         "san maintenance CT0 on --even-if-unsafe",
@@ -109,6 +118,77 @@ def test_a_step_writes_only_the_change_that_was_shown(cluster: Cluster, visit: A
     dialog.get_by_role("button", name="Save").click()
     page.wait_for_url("**/#/history?edit=*")
     assert sections(n1)[lun["id"]].items() >= {"min-paths": "1", "comment": "x"}.items()
+
+
+def test_every_button_writes_what_its_command_says_and_only_when_confirmed(cluster: Cluster, visit: Any, axe: Any) -> None:
+    n1 = cluster.nodes[0]
+    alias, storage, new = "vmpool-b", "san", "3600a0980383030000000000000000abc"
+    wwid = n1.get(f"/v1/config/wwids/{alias}")["wwid"]
+    n1.run("lun", "set", alias, "comment=undo-me")
+    edit = n1.get("/v1/history?limit=1")["edits"][0]["edit"]
+    port = next(part["port"] for part in wait_for("the ports", lambda: n1.get("/v1/san")["parts"]) if part["kind"] == "array-port")
+    lun = f"/v1/config/wwids/{alias}"
+    # The command, a text of its dialog, and the request that a confirmation sends. A retirement has further confirmations.
+    rows: list[tuple[str, str, str, dict[str, Any]]] = [
+        ("accept 0000000a --reason TEXT", "one fabric", "/v1/acceptances", {"ids": ["0000000a"], "reason": "why"}),
+        (f"config revert {edit}", "undo-me", "/revert", {}),
+        ("defaults set polling-interval=7", "polling-interval 7", "/v1/config/defaults", {"set": {"polling-interval": "7"}}),
+        (f"lun accept {alias} --node n2", alias, f"/v1/luns/{wwid}/accept", {"nodes": ["n2"], "shown": {"n2": ["a>b"]}}),
+        (f"lun add {new}", new, "/v1/config/wwids", {"wwid": new}),
+        ("lun rescan --node n2", "Scan", "/v1/tasks/rescan", {"nodes": ["n2"]}),
+        (f"lun resize {alias}", alias, "/v1/tasks/resize", {"lun": wwid, "pvresize": False}),
+        (f"lun retire {wwid}", alias, "", {}),
+        (f"lun rm {alias}", f"Users of {alias}", "/v1/config/edits", {"changes": [{"key": f"wwid/{wwid}", "remove": True}]}),
+        (f"lun set {alias} min-paths=1", "min-paths 1", lun, {"set": {"min-paths": "1"}}),
+        ("san label PORT --array NAME", "Label ports", "/v1/san/labels", {"ports": [port], "array": "site-1"}),
+        ("san maintenance CT0 off", "CT0", "/v1/san/maintenance", {"part": "CT0", "on": False}),
+        (
+            "storage add lvm v2 vgname=vg9",
+            "vgname vg9",
+            "/v1/config/storages",
+            {"id": "v2", "type": "lvm", "options": {"vgname": "vg9"}},
+        ),
+        (f"storage set {storage} nodes=n1,n2", "nodes n1,n2", f"/v1/config/storages/{storage}", {"set": {"nodes": "n1,n2"}}),
+        ("task cancel 0000000b", "Scan", "/v1/tasks/0000000b/cancel", {}),
+    ]
+    page = visit(n1, "#/overview", loses=True, allowed=("status of 4",)).page
+    assert [name for name, _ in page.evaluate(TABLE)] == [Step(f"`pathmesh {line}`").commands[0].name for line, *_ in rows]
+    writes: list[Request] = []
+
+    def refuse_writes(route: Route) -> None:
+        sent = route.request
+        if sent.method == "GET" or "dry_run=true" in sent.url or sent.url.endswith("/users"):
+            return route.continue_()
+        writes.append(sent)
+        return route.fulfill(status=422, json={"detail": "not sent"})
+
+    page.route(re.compile("/v1/(?!events)"), refuse_writes)
+    page.route("**/v1/tasks/0000000b", lambda route: route.fulfill(json={"id": "0000000b", "operation": "rescan"}))
+    page.route("**/v1/acceptances?dry_run=true", lambda route: route.fulfill(json=ACCEPTANCE))
+    paths = {"accepted": [{"node": "n2", "paths": ["a>b"], "given_up": ["a>c"]}]}
+    page.route(f"**/v1/luns/{wwid}/accept?dry_run=true", lambda route: route.fulfill(json=paths))
+    show_problems(page, [with_advice(1, *(f"Run `pathmesh {line}`" for line, *_ in rows))])
+    buttons, dialog = page.locator(".step-buttons").get_by_role("button"), page.get_by_role("dialog")
+    expect(buttons).to_have_count(len(rows))
+    for index, (line, shown, path, body) in enumerate(rows):
+        buttons.nth(index).click()
+        expect(dialog, line).to_contain_text(shown)
+        if line.startswith("san label"):
+            expect(dialog.locator("[type=submit]")).to_be_disabled()
+            dialog.get_by_role("checkbox").first.check()
+            dialog.locator("[name=array]").fill("site-1")
+            axe(page, "labels of a step")
+        assert writes == [], line
+        if path:
+            for reason in dialog.locator("[name=reason]").all():
+                reason.fill("why")
+            dialog.locator("[type=submit]").click()
+            expect(dialog.get_by_role("alert")).to_have_text("not sent")
+            sent: Any = writes.pop()
+            assert sent.url.endswith(path) and sent.post_data_json.items() >= body.items(), line
+        page.keyboard.press("Escape")
+        expect(dialog).to_have_count(0)
+    assert writes == []
 
 
 def test_a_button_opens_its_dialog_filled_in(cluster: Cluster, visit: Any, accessible: Any, axe: Any) -> None:

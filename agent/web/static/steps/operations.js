@@ -4,6 +4,7 @@
 //
 // - `options`: the options that the dialog can represent, each `FLAG` or `VALUES`. With any other option, the command has no button.
 // - `fits(words, options)`: whether the dialog can represent these positional arguments.
+// - `asks`: the placeholders for which the dialog has a field. With any other placeholder, the command has no button.
 // - `label(words, options)`: the text of the button.
 // - `open(app, words, options)`: shows the dialog, filled in. It never writes before the user has confirmed.
 // - `nests`: whether the dialog can open on top of another one, because it stays on the panel.
@@ -17,7 +18,6 @@ const FLAG = "flag";
 const VALUES = "values";
 /** The other roles are for steps that may lose data, or that are the way by hand. An unknown role may be either. */
 const OFFERING_ROLES = new Set(["first", "guess", "details", "accept"]);
-/** Every dialog asks for the reason itself. */
 const OPEN_REASON = "TEXT";
 
 const isOne = (words) => words.length === 1;
@@ -33,24 +33,30 @@ async function lunOf(word) {
 /** Confirm a change of the configuration, and show its rollout. */
 async function change(app, method, path, body) {
   const { changeDialog } = await import("./change_dialog.js");
-  const edit = await changeDialog(method, path, body);
+  const edit = await changeDialog(app, method, path, body);
   if (edit !== null) app.go("history", { edit });
+}
+
+/** Return the words OPTION=VALUE as an object, or null if one has another form. */
+function settingsOf(words) {
+  const pairs = words.map((word) => /^([^=]+)=(.+)$/s.exec(word)?.slice(1));
+  return pairs.every(Boolean) ? Object.fromEntries(pairs) : null;
 }
 
 /** Return the row of a command that has `names` positional arguments, followed by OPTION=VALUE. `pathOf(...names)` is their route. */
 function settingRow(names, pathOf) {
-  const settingsOf = (words) => words.slice(names).map((word) => /^([^=]+)=(.+)$/s.exec(word)?.slice(1));
   return {
     options: {},
-    fits: (words) => words.length > names && settingsOf(words).every(Boolean),
+    fits: (words) => words.length > names && settingsOf(words.slice(names)) !== null,
     label: (words) => t("step.set", { settings: words.slice(names).join(", ") }),
-    open: (app, words) => change(app, "PATCH", pathOf(...words), { set: Object.fromEntries(settingsOf(words)) }),
+    open: (app, words) => change(app, "PATCH", pathOf(...words), { set: settingsOf(words.slice(names)) }),
   };
 }
 
 export const OPERATIONS = {
   accept: {
     options: { "--reason": VALUES },
+    asks: [OPEN_REASON],
     fits: (ids, { "--reason": reasons = [] }) => ids.length > 0 && reasons.every((reason) => reason === OPEN_REASON),
     label: () => t("accept.open"),
     async open(app, ids) {
@@ -113,7 +119,27 @@ export const OPERATIONS = {
       showTask(app, await retireDialog(lun));
     },
   },
+  "lun rm": {
+    options: {},
+    fits: isOne,
+    label: () => t("step.remove-lun"),
+    async open(app, [word]) {
+      // The step may name a mistyped entry. Only this route prefers that entry to the LUN that was meant.
+      const { wwid } = await get(`/v1/config/wwids/${segment(word)}`);
+      await change(app, "POST", "/v1/config/edits", { changes: [{ key: `wwid/${wwid}`, remove: true }] });
+    },
+  },
   "lun set": settingRow(1, (lun) => `/v1/config/wwids/${segment(lun)}`),
+  "san label": {
+    options: { "--array": VALUES },
+    asks: ["PORT", "NAME"],
+    fits: (words, { "--array": names = [] }) => words.every((word) => word === "PORT") && names.every((name) => name === "NAME"),
+    label: () => t("san.label.edit"),
+    async open(app, _, options) {
+      const [{ labelChosenPorts }, san] = await Promise.all([import("../san/label_dialog.js"), get("/v1/san")]);
+      if (await labelChosenPorts(san, "--array" in options ? ["array"] : ["controller", "fabric"])) app.notice(t("san.label.saved"));
+    },
+  },
   "san maintenance": {
     options: {},
     nests: true,
@@ -123,6 +149,12 @@ export const OPERATIONS = {
       const { confirmEnd } = await import("../san/maintenance.js");
       if (await confirmEnd(part)) app.notice(t("nodes.maintenance.ended", { node: part }));
     },
+  },
+  "storage add": {
+    options: {},
+    fits: (words) => words.length >= 2 && settingsOf(words.slice(2)) !== null,
+    label: ([, id]) => t("step.add-storage", { id }),
+    open: (app, [type, id, ...settings]) => change(app, "POST", "/v1/config/storages", { id, type, options: settingsOf(settings) }),
   },
   "storage set": settingRow(1, (id) => `/v1/config/storages/${segment(id)}`),
   "task cancel": {
@@ -155,8 +187,7 @@ function offerOf({ name, arguments: commandArguments, placeholders }) {
   const operation = Object.hasOwn(OPERATIONS, name) ? OPERATIONS[name] : null;
   const parsed = operation && parse(commandArguments, operation.options);
   if (!parsed || !operation.fits(parsed.words, parsed.options)) return null;
-  const openReasons = parsed.options["--reason"]?.length ?? 0;
-  return placeholders.length > openReasons ? null : { name, ...parsed };
+  return placeholders.every((placeholder) => operation.asks?.includes(placeholder)) ? { name, ...parsed } : null;
 }
 
 /** Return `{name, words, options}` for each command of the typed steps that a dialog can carry out. Equal commands count once. */

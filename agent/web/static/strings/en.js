@@ -74,6 +74,8 @@ export default {
   "step.rescan": "Scan on {nodes} …",
   "step.set": "Set {settings} …",
   "step.add-lun": "Add the LUN …",
+  "step.remove-lun": "Remove the LUN …",
+  "step.add-storage": "Add the storage {id} …",
   "step.end-maintenance": "End the maintenance of {part} …",
 
   // -- verdict
@@ -366,6 +368,9 @@ export default {
   "san.label.title": "Labels: {part}",
   "san.label.what": "Labels apply on all nodes and change no host. The controller and the fabric decide whether a part can be taken down, so check them against the cabling. Clear a field to remove its label.",
   "san.label.what-all": { one: "This labels the port of this part. Clear the field to remove the label.", other: "This labels all {n} ports of this part. Clear the field to remove the labels." },
+  "san.label.title-chosen": "Label ports",
+  "san.label.what-chosen": "The selected ports get these labels on all nodes. An empty field changes nothing. Labels decide whether a part can be taken down, so check them against the cabling.",
+  "san.label.ports": "Ports",
   "san.label.name": "Name",
   "san.label.controller": "Controller",
   "san.label.fabric": "Fabric",
