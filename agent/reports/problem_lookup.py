@@ -14,7 +14,7 @@ from agent.features.accept.stored import acceptance_json, stored_acceptances
 from agent.features.audit.acceptances.covers import CHECK_OPTION
 from agent.features.audit.checks.san_report import all_weaknesses
 from agent.features.audit.report.cluster import run_audit
-from agent.features.audit.report.document import warning_json
+from agent.features.audit.report.document import warning_cure, warning_json
 from agent.node import Node
 from agent.responses.problems import ProblemDetailsJson
 from store.codes.entry import Code, Severity
@@ -91,8 +91,9 @@ async def _of_audit(node: Node, name: str, evidence: Evidence, including: str = 
         text = warning_json(check, item, audit.evidence)
         severity = Severity.INFO if item.acceptance else Severity(text["severity"])
         message = ": ".join(filter(None, (text["where"], text["evidence"])))
-        lead = Finding(check.code, message, "" if item.acceptance else text["cure"], severity)
-        harm = Finding(check.code, text["consequence"], text["cure"], severity, Subject.LUN)
+        cure = warning_cure(check, item, audit.evidence)
+        lead = Finding(check.code, message, "" if item.acceptance else cure, severity)
+        harm = Finding(check.code, text["consequence"], cure, severity, Subject.LUN)
         symptoms = [harm._replace(ids=place.luns, nodes=place.nodes) for place in item.places]
         remark = f"This warning of the audit is accepted: {item.acceptance.reason}" if item.acceptance else "Only the audit reports this."
         return _unlisted(node, remark, _as_problem(name, lead, symptoms, evidence))

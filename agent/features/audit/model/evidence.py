@@ -111,9 +111,13 @@ class AuditEvidence:
         """The owners of the checked nodes' files."""
         return reported_owners(self.cells, self.nodes)
 
-    def cure_json(self, cure: Advice, finding: str, nodes: Iterable[str]) -> AuditCureJson:
+    def with_owners(self, cure: Advice, finding: str, nodes: Iterable[str]) -> Advice:
         """Return the cure for a finding on these nodes, preceded by the owner of each file that it edits."""
-        advice = Advice.of(owner_warning(cure.text, finding, nodes, self.file_owners), cure)
+        return Advice.of(owner_warning(cure.text, finding, nodes, self.file_owners), cure)
+
+    def cure_json(self, cure: Advice, finding: str, nodes: Iterable[str]) -> AuditCureJson:
+        """Return the result of `with_owners` as a response has it."""
+        advice = self.with_owners(cure, finding, nodes)
         return {"cure": advice.text, "steps": steps_json(advice)}
 
     def reading(self, node: str, facts_type: type[FactsT]) -> Reading[FactsT]:

@@ -155,6 +155,11 @@ def warning_json(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> 
     return _warning(check, item, evidence, _NO_PROBLEMS)[0]
 
 
+def warning_cure(check: Check, item: FoldedWarning, evidence: AuditEvidence) -> Advice:
+    """Return the cure of `warning_json` with the roles of its steps."""
+    return evidence.with_owners(_own_cure(check, item), item.warning.evidence, _place_json(item.places, evidence)["nodes"])
+
+
 def _warning(check: Check, item: FoldedWarning, evidence: AuditEvidence, problems: ShownProblems) -> tuple[AuditWarningJson, Entry]:
     """Return one warning with its completed texts. One that repeats a problem is never folded, because it is shown as that problem."""
     warning, place = item.warning, _place_json(item.places, evidence)

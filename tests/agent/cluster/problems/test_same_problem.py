@@ -5,7 +5,9 @@ import re
 
 import pytest
 
+from agent.features.audit.report import document
 from apply.cells.audit.usable import WRITES, FailedFileSystem
+from store.codes.advice import Advice, Role, Step
 from store.codes.hints import commands_in
 from tests.agent.api.schema_check import SchemaCheck
 from tests.agent.cluster.problems.site import running_site
@@ -119,6 +121,18 @@ def test_a_node_in_maintenance_examines_itself_with_ids_that_work_everywhere():
         warnings = site.audit_warnings("--strict", on="n2")
         assert {name for item in warnings for name in item.get("problems", ())} == {item["id"] for item in problems}
         assert [site.run("status", item["id"]).returncode for item in (*problems, *warnings)] == [0] * (len(problems) + len(warnings))
+
+
+def test_the_id_of_the_audit_keeps_the_roles_of_its_cure(monkeypatch):
+    cure = Advice.of("Check the array", Step("To give the LUN up, run `pathmesh lun retire vm-01`", Role.LOSES_DATA))
+    monkeypatch.setattr(document, "_own_cure", lambda *_: cure)
+    with running_site(unzoned=["n3+CT1"], guests=False) as site:
+        (site.cluster.directory / "n2/etc/conf.d/local.conf").write_text("defaults {\n no_path_retrys 5\n}\n")
+        site.settle(200)
+        warning = next(item for item in site.audit_warnings("--refresh") if not item["problems"])
+        problem = site.json("status", warning["id"])
+        assert [step["text"] for step in problem["steps"]] == ["Check the array"]
+        assert {tuple(step["role"] for step in symptom["steps"]) for symptom in problem["symptoms"]} == {("first", "loses-data")}
 
 
 def test_the_id_of_an_alert_leads_to_what_became_of_its_problem_on_another_node():
