@@ -111,7 +111,9 @@ def make_app(node: Node) -> Starlette:
     # Starlette raises an error again after its own handler for `Exception`. uvicorn would then log it twice and close the connection.
     catch_all = Middleware(ExceptionMiddleware, handlers={Exception: handle_unexpected_error})
     handlers = {PathmeshError: handle_pathmesh_error, HTTPException: handle_http_error}
-    return Starlette(routes=routes, middleware=[catch_all], exception_handlers=handlers)
+    app = Starlette(routes=routes, middleware=[catch_all], exception_handlers=handlers)
+    app.state.node = node  # for the exception handlers
+    return app
 
 
 def _route_pattern(path: str) -> str:

@@ -1,5 +1,6 @@
 """The mapping from exceptions to HTTP status codes and problem documents (RFC 9457)."""
 
+from collections.abc import Iterable
 from http import HTTPStatus
 
 import msgspec
@@ -12,9 +13,10 @@ from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
 from agent.features.tasks.retirement import RetirementRefused
 from agent.reports.san.maintenance_check import MaintenanceRefused
 from agent.responses.writes import ErrorDetailsJson, ErrorJson
-from store.codes.advice import Hint, steps_json, text_of
+from store.codes.advice import Advice, Hint, steps_json, text_of
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
-from store.codes.finding import finding_at
+from store.codes.finding import finding_at, with_hosts
+from store.codes.hints import NODE, has_marks, names_host
 from store.codes.host import INTERNAL, MONITOR_MODE, PURGE_FAILED, STOPPING
 from store.codes.node_lifecycle import CLONED
 from store.codes.revocation import KEY_REPLACED, KEY_UNSIGNED
@@ -73,7 +75,23 @@ def problem_response(status: HTTPStatus, code: str, message: str, hint: Hint = "
     return Response(msgspec.json.encode(body | (extra or {})), status.value, headers, media_type="application/problem+json")
 
 
-async def handle_pathmesh_error(_: Request, error: Exception) -> Response:
+def with_own_node(advice: Advice, own: str, members: Iterable[str]) -> Advice:
+    """Return an error's advice with this node named for its host-specific commands, unless the advice has a place for them."""
+    others = {NODE, *members} - {own}
+    if any(has_marks(step.template) or step.nodes for step in advice.steps) or any(names_host(advice.text, name) for name in others):
+        return advice
+    return with_hosts(advice, (own,), own)
+
+
+def _for_caller(request: Request, advice: Advice) -> Advice:
+    """Return the advice for the request's sender. A user of the web page, unlike one of the socket, has no shell on this node."""
+    if not request.scope.get("state", {}).get("is_remote"):
+        return advice
+    node = request.app.state.node
+    return with_own_node(advice, node.identity.name, node.view.config.members)
+
+
+async def handle_pathmesh_error(request: Request, error: Exception) -> Response:
     """Convert a `PathmeshError` to a problem document. This is a Starlette exception handler."""
     assert isinstance(error, PathmeshError)
     extra: ErrorDetailsJson = {"parameters": error.parameters} if error.parameters else {}
@@ -91,7 +109,7 @@ async def handle_pathmesh_error(_: Request, error: Exception) -> Response:
         extra["check"] = error.check
     elif isinstance(error, InvalidText):
         extra["problems"] = [finding_at(error.code, "", i.message).at(i.line, i.column).problem_json() for i in error.issues]
-    return problem_response(http_status_of(error), error.code, error.message, error.advice, extra)
+    return problem_response(http_status_of(error), error.code, error.message, _for_caller(request, error.advice), extra)
 
 
 async def handle_unexpected_error(request: Request, error: Exception) -> Response:
@@ -101,7 +119,7 @@ async def handle_unexpected_error(request: Request, error: Exception) -> Respons
         HTTPStatus.INTERNAL_SERVER_ERROR,
         INTERNAL,
         "internal error in Pathmesh (no change is known to have been saved)",
-        "See the agent's log for details: `journalctl -u pathmesh`",
+        _for_caller(request, Advice.of("See the agent's log for details: `journalctl -u pathmesh`")),
     )
 
 

@@ -61,8 +61,8 @@ class StopCauseJson(TypedDict):
 class OkToStopJson(TypedDict):
     """Whether parts can be stopped: `yes`, `no` or `unknown`. Only the command line adds `check` and `timed_out`.
 
-    `steps` say how to connect the paths that a node has given up. Waiting does not restore those. `causes` has the agent's
-    reasons. Any that the command line adds come before them in `reasons`.
+    `steps` say how to connect the paths that a node has given up. Waiting does not restore those. `reconnections` has the
+    same steps as data. `causes` has the agent's reasons. Any that the command line adds come before them in `reasons`.
     """
 
     answer: str
@@ -78,6 +78,7 @@ class OkToStopJson(TypedDict):
     not_checked: list[UncheckedJson]
     ignored_luns: list[str]
     steps: NotRequired[list[str]]
+    reconnections: NotRequired[list[StepJson]]
     after: NotRequired[RestartJson]
     check: NotRequired[str]
     timed_out: NotRequired[bool]

@@ -66,8 +66,17 @@ class NodePlanJson(TypedDict):
     users: list[str]
 
 
+class PlanWarningJson(HintJson):
+    """A risk of a task, and what to do about it."""
+
+    message: str
+
+
 class PlanJson(TypedDict):
-    """The actions that a task will perform. `unknown_nodes` are those that a resize can list in `ignore_nodes`."""
+    """The actions that a task will perform. `unknown_nodes` are those that a resize can list in `ignore_nodes`.
+
+    `risks` has the `warnings` as data.
+    """
 
     name: str | None
     wwid: str | None
@@ -76,6 +85,7 @@ class PlanJson(TypedDict):
     contents: dict[str, str]
     needs_override: bool
     warnings: list[str]
+    risks: NotRequired[list[PlanWarningJson]]
     unknown_nodes: NotRequired[list[str]]
 
 

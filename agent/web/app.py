@@ -148,4 +148,4 @@ def _session_scope(scope: Scope, session: WebSession) -> dict[str, Any]:
     """Return the request's scope as if the process that requested the session's login link had sent it."""
     client = Client(session.owner.pid, session.owner.uid, frozenset(session.owner.groups), session.label)
     headers = [(name, value) for name, value in Headers(scope=scope).raw if name not in (b"cookie", SESSION_KEY_HEADER.encode())]
-    return {**scope, "headers": headers, "state": {**scope["state"], "client": client}}
+    return {**scope, "headers": headers, "state": {**scope["state"], "client": client, "is_remote": True}}

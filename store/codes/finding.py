@@ -175,7 +175,7 @@ class Finding(NamedTuple):
         used = placeholders(advice.text) & values.keys()
         hosts = ", ".join(self.nodes) if len(self.nodes) <= _MAX_NAMED_HOSTS else "each affected node"
         if not used:
-            return _with_hosts(advice, self.nodes, hosts)
+            return with_hosts(advice, self.nodes, hosts)
         variants = self._nodes_by_commands(advice)
         repeats = ["the other LUNs"] if used != {NODE} and len(self.ids) > 1 else []
         nodes, where, further = self.nodes, hosts, []
@@ -187,7 +187,7 @@ class Finding(NamedTuple):
             repeats.append(", ".join(others) if len(others) <= _MAX_NAMED_HOSTS else "the other nodes")
         if repeats:
             further.append(Step(f"Do the same for {', and for '.join(repeats)}"))
-        filled = _with_hosts(advice, nodes, where).rewritten(lambda template: fill_placeholders(template, values, where))
+        filled = with_hosts(advice, nodes, where).rewritten(lambda template: fill_placeholders(template, values, where))
         return Advice.of(filled, *further) if further else filled
 
     def _has_local_names(self, used: Set[str]) -> bool:
@@ -255,7 +255,7 @@ class Finding(NamedTuple):
         return document
 
 
-def _with_hosts(advice: Advice, nodes: tuple[str, ...], hosts: str) -> Advice:
+def with_hosts(advice: Advice, nodes: tuple[str, ...], hosts: str) -> Advice:
     """Return the advice with the nodes in its host-specific steps. The first of those names them, unless a step already names a host."""
     steps = list(advice.steps)
     places = [index for index, step in enumerate(steps) if runs_on_host(step.template)]

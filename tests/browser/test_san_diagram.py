@@ -102,6 +102,7 @@ def test_a_consent_covers_only_the_losses_that_were_shown(cluster: Cluster, visi
     young = {"message": "a path is new", "while_waiting": "a path is new", "steps": [step("Run `pathmesh san ok-to-stop A --wait`")]}
     losses = [{"lun": "36a", "name": "vm-01", "node": "n1"}]
     check = YES | {"answer": "no", "reasons": ["Add `--wait`"], "causes": [offline, young], "would_lose": losses}
+    check["reconnections"] = [step("Run `nvme connect -t tcp` on n2", nodes=("n2",))]
     started = []
 
     def maintain(route: Route) -> None:
@@ -117,8 +118,9 @@ def test_a_consent_covers_only_the_losses_that_were_shown(cluster: Cluster, visi
     page.route("**/v1/san/maintenance*", maintain)
     open_large_san(page)
     page.locator(".san-part[data-part='fabric:A']").click()
-    expect(page.locator(".san-answer p[lang=en]")).to_have_text([f"n3 is offline. If it is off, run {whole}", "a path is new"])
-    expect(page.locator(".san-answer .command")).to_have_text([whole])
+    texts = [f"n3 is offline. If it is off, run {whole}", "a path is new", "Run nvme connect -t tcp on n2"]
+    expect(page.locator(".san-answer p[lang=en]")).to_have_text(texts)
+    expect(page.locator(".san-answer .command")).to_have_text([whole, "nvme connect -t tcp"])
     page.get_by_role("button", name="Start maintenance").click()
     dialog = page.get_by_role("dialog")
     start, consent = dialog.get_by_role("button", name="Start", exact=True), dialog.get_by_label("Start the maintenance anyway")

@@ -98,7 +98,8 @@ def test_pvresize_ignores_a_node_only_after_consent(nodes: list[Node], visit: An
     def with_unknown_node(route: Route) -> None:
         body: Any = route.request.post_data_json
         sent.append(body["ignore_nodes"])
-        route.fulfill(json={"plan": {"nodes": [], "warnings": [], "unknown_nodes": ["n2"] if body["pvresize"] else []}})
+        risk = {"message": "group `rm it` may be activated", "hint": "Run `vgchange -an vg` on n2", "steps": []}
+        route.fulfill(json={"plan": {"nodes": [], "risks": [risk], "unknown_nodes": ["n2"] if body["pvresize"] else []}})
 
     page = visit(nodes[0]).page
     page.route("**/v1/tasks/resize?*", with_unknown_node)
@@ -107,6 +108,7 @@ def test_pvresize_ignores_a_node_only_after_consent(nodes: list[Node], visit: An
         with page.expect_response("**/v1/tasks/resize?*"):
             dialog.get_by_role("checkbox", name=control).set_checked(is_checked)
     assert sent == [[], [], ["n2"], []]
+    expect(dialog.locator(".command")).to_have_text(["vgchange -an vg"])
     axe(page, "resize dialog")
 
 

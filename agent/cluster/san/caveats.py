@@ -3,11 +3,15 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from store.codes.finding import Parameter, Parameters
+from store.codes.advice import Advice
+from store.codes.finding import Parameter, Parameters, with_hosts
 from store.codes.hints import without_marks
+from store.errors import abbreviate_list
 from store.replica.feature_level import FIRST_LEVEL
 from store.shell import shell_command
 from store.wording import capitalized
+
+_MAX_NAMED = 6
 
 
 class Retry(NamedTuple):
@@ -52,8 +56,16 @@ class Caveat(NamedTuple):
 
     def step_texts(self, command: Sequence[str] = (), *, is_waiting: bool = False) -> list[str]:
         """Return the steps. The arguments are those of `Retry.text`."""
+        return [without_marks(template) for template in self._templates(command, is_waiting=is_waiting)]
+
+    def advice(self, command: Sequence[str]) -> Advice:
+        """Return the steps with the whole `command`, and with the nodes on which to run a host-specific command."""
+        advice = Advice.of(*self._templates(command, is_waiting=False))
+        return with_hosts(advice, self.nodes, abbreviate_list(self.nodes, _MAX_NAMED)) if self.nodes else advice
+
+    def _templates(self, command: Sequence[str], *, is_waiting: bool) -> list[str]:
         texts = (step.text(command, is_waiting=is_waiting) if isinstance(step, Retry) else step for step in self.steps)
-        return [without_marks(text) for text in texts if text]
+        return [text for text in texts if text]
 
     def text(self, *, is_waiting: bool = False) -> str:
         """Return the reason with its steps."""

@@ -11,6 +11,7 @@ from agent.cluster.view.queries.lun_names import lun_names, native_namespace, re
 from agent.cluster.view.queries.remote_usage import complete_answers
 from agent.cluster.view.queries.retired_luns import has_map
 from agent.cluster.view.queries.too_old import refuse_if_too_old
+from agent.features.tasks.plan_warnings import PlanWarning, as_warning
 from agent.features.tasks.report import TaskState, shown_name, task_report
 from agent.features.tasks.resize_risks import (
     activation_warnings,
@@ -53,9 +54,14 @@ class Plan:
     """The descriptions of the entries in `inactive_volumes` that are not logical volumes."""
     needs_override: bool = False
     """Whether queueing can be ended only with `lose_queued_writes`."""
-    warnings: Sequence[str] = ()
+    risks: Sequence[PlanWarning | str] = ()
     unknown_nodes: Sequence[str] = ()
     """The nodes whose users of the LUN are unknown, and which a resize with `pvresize` can therefore ignore."""
+
+    @property
+    def warnings(self) -> list[str]:
+        """The risks as texts."""
+        return [as_warning(risk).text for risk in self.risks]
 
     def json(self) -> PlanJson:
         """Return the plan as the API shows it."""
@@ -68,7 +74,8 @@ class Plan:
             "inactive_volumes": list(self.inactive_volumes),
             "contents": dict(self.contents),
             "needs_override": self.needs_override,
-            "warnings": list(self.warnings),
+            "warnings": self.warnings,
+            "risks": [as_warning(risk).json() for risk in self.risks],
             "unknown_nodes": list(self.unknown_nodes),
         }
 
@@ -84,8 +91,8 @@ def plan_rescan(view: ClusterView, task_id: str, nodes: Collection[str]) -> Plan
         if with_nvme and view.subsystems(name):
             steps.append("Scan the live NVMe controllers, unless that would shrink a namespace or disable a path.")
         actions[name] = actions_on(view, name, steps)
-    risks = [f"{risk.reason}. {risk.step}" for risk in arrival_risks(view, task.nodes)]
-    return Plan(task=task, actions=actions, warnings=[*_unreachable_warnings(view, task), *risks])
+    risks = [PlanWarning(risk.reason, risk.step) for risk in arrival_risks(view, task.nodes)]
+    return Plan(task=task, actions=actions, risks=[*_unreachable_warnings(view, task), *risks])
 
 
 def resizable_wwid(view: ClusterView, lun: str) -> str:
@@ -148,7 +155,7 @@ def plan_resize(
     )
     behind = nodes_without_namespace_size(view, task, 0) if is_namespace else nodes_without_size(view, wwid, 0)
     awaited = set(behind).difference(view.fresh_nodes()) if runner else set()
-    refusal = pvresize_refusal(task, users, awaited) if runner else ""
+    refusal = pvresize_refusal(task, users, awaited) if runner else None
     idle = f"Nothing, unless the node has {'the namespace' if is_namespace else 'a map of the LUN'} by then."
     actions = {}
     for name in nodes:
@@ -156,14 +163,15 @@ def plan_resize(
         steps += [pvresize_action(with_map[name])] if name == runner and not refusal else []
         actions[name] = actions_on(view, name, steps if name in with_map else [idle])
     of_guest = is_guest_disk(users.values())
-    warnings = [*_unreachable_warnings(view, task), *waits, *activation_warnings(activating, len(view.config.members), of_guest=of_guest)]
+    warnings: list[PlanWarning | str] = [*_unreachable_warnings(view, task), *waits]
+    warnings += activation_warnings(activating, len(view.config.members), of_guest=of_guest)
     if runner:
         check_no_other_pvresize(view, runner, with_map[runner].volume_group)
         expected = view.config.expected[wwid].nodes if wwid in view.config.expected else ()
         with_paths = (name for name, inspection in inspections.items() if inspection.devices)
         warnings += [refusal] if refusal else pvresize_warnings(with_map, runner, shared=len({*with_map, *with_paths, *expected}) > 1)
     unknown = [name for name in sorted(users) if name != runner and not users[name].known] if runner else []
-    return Plan(task=task, actions=actions, warnings=warnings, unknown_nodes=unknown)
+    return Plan(task=task, actions=actions, risks=warnings, unknown_nodes=unknown)
 
 
 def _no_map_error(view: ClusterView, wwid: str, nodes: Sequence[str]) -> UsageError:

@@ -8,6 +8,7 @@ from agent.cluster.view.queries.disk_cells import disk_cell
 from agent.cluster.view.queries.proxmox_nodes import proxmox_nodes
 from agent.edits.activation_checks import WARNED, MapEvent, lun_findings
 from agent.edits.write_errors import EditRejected
+from agent.features.tasks.plan_warnings import PlanWarning
 from agent.features.tasks.report import UNKNOWN, task_report
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage_lock import StorageLock
@@ -61,17 +62,17 @@ def check_no_other_pvresize(view: ClusterView, runner: str, group: str) -> None:
             )
 
 
-def pvresize_refusal(task: Task, users: Mapping[str, DiskUsers], awaited: Collection[str]) -> str:
-    """Return the warning that the check before `pvresize` would refuse it now, or "". The `awaited` nodes must return before that check."""
+def pvresize_refusal(task: Task, users: Mapping[str, DiskUsers], awaited: Collection[str]) -> PlanWarning | None:
+    """Return the warning that the check before `pvresize` would refuse it, if any. The `awaited` nodes must return before that check."""
     noun = "devices" if task.namespaces else "maps"
     name, command = task.name or task.wwid, pvresize_command(task.wwid)
     try:
         check_users(users, lun=name, writer=task.pvresize_node, ignored=task.ignored_nodes, awaited=awaited, command=command)
     except LunInUse as error:
-        return f"only the {noun} will grow, because {error.message}" + (f". {GUEST_DISK_HINT}" if error.by_guest else "")
+        return PlanWarning(f"only the {noun} will grow, because {error.message}", GUEST_DISK_HINT if error.by_guest else "")
     except UnavailableError as error:
-        return f"only the {noun} will grow, because Pathmesh {error.message}. {error.hint}"
-    return ""
+        return PlanWarning(f"only the {noun} will grow, because Pathmesh {error.message}", error.advice)
+    return None
 
 
 def pvresize_action(inspection: LunInspection) -> str:
@@ -94,7 +95,7 @@ def pvresize_warnings(inspected: Inspected, runner: str, *, shared: bool) -> Ite
         )
 
 
-def check_activation(view: ClusterView, wwid: str, answers: Answers) -> list[str]:
+def check_activation(view: ClusterView, wwid: str, answers: Answers) -> list[PlanWarning]:
     """Raise `EditRejected` if the resize would activate a thin pool or a snapshot twice. Return the warnings about nodes that may wait.
 
     `answers` are those of the nodes with a map.
@@ -103,10 +104,10 @@ def check_activation(view: ClusterView, wwid: str, answers: Answers) -> list[str
     findings = [*findings_with_aliases(findings, view.config.document)]
     if errors := [finding for finding in findings if finding.severity is Severity.ERROR]:
         raise EditRejected(errors)
-    return [f"{finding.message}. {finding.hint}" for finding in findings if finding.code == WARNED]
+    return [PlanWarning(finding.message, finding.advice) for finding in findings if finding.code == WARNED]
 
 
-def activation_warnings(inspected: Inspected, node_count: int, *, of_guest: bool | None = False) -> Iterator[str]:
+def activation_warnings(inspected: Inspected, node_count: int, *, of_guest: bool | None = False) -> Iterator[PlanWarning]:
     """Yield a warning for each group that LVM may activate when a map grows, and one for the nodes where that is unknown."""
     nodes_by_group: dict[str, list[str]] = {}
     for name, inspection in inspected.items():
@@ -118,15 +119,16 @@ def activation_warnings(inspected: Inspected, node_count: int, *, of_guest: bool
     for group, nodes in sorted(nodes_by_group.items()):
         locks = {name: _reported_lock(inspected[name], group) for name in (*nodes, *inspected)}
         names = sorted({name for node in nodes for name in activation_in(inspected[node]).volumes if name.startswith(f"{group}/")})
-        such_as = f" They include {abbreviate_list(names, _MAX_NAMED)}." if names else ""
-        yield (
+        such_as = f". They include {abbreviate_list(names, _MAX_NAMED)}" if names else ""
+        yield PlanWarning(
             f"the resize can make LVM activate the volumes of group {group} on {list_nodes(nodes, node_count, _MAX_NAMED)}, even those "
-            f"that another node uses.{such_as} {autoactivation_advice(group, locks, of_guest=of_guest)}"
+            f"that another node uses{such_as}",
+            autoactivation_advice(group, locks, of_guest=of_guest),
         )
     unknown = [name for name, inspection in inspected.items() if not inspection.lvm_known]
     has_no_group = len(unknown) < len(inspected) and not any(inspection.volume_group for inspection in inspected.values())
     if unknown and not has_no_group:
-        yield f"it is unknown whether the resize makes LVM activate volumes on {list_nodes(unknown, node_count, _MAX_NAMED)}"
+        yield PlanWarning(f"it is unknown whether the resize makes LVM activate volumes on {list_nodes(unknown, node_count, _MAX_NAMED)}")
 
 
 def _reported_lock(inspection: LunInspection, group: str) -> StorageLock | None:

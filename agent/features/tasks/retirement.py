@@ -13,6 +13,7 @@ from agent.cluster.view.queries.too_old import refuse_if_too_old
 from agent.edits.trial_writes import check_may_retire
 from agent.edits.write_errors import EditRejected
 from agent.features.tasks.dependents import dependents
+from agent.features.tasks.plan_warnings import PlanWarning
 from agent.features.tasks.plans import MAX_NAMED, Plan, actions_on, check_no_active_task, check_node_names, lun_name
 from apply.cells.multipath_map import MapDetail
 from apply.cells.tasks import Answers, LunInspection
@@ -27,6 +28,7 @@ from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Freshness
 from store.limits import limit
 from store.shell import shell_command
+from store.wording import capitalized
 
 _CONFIRMABLE = frozenset({RETIRE_HAS_VOLUMES, RETIRE_MAYBE_OUTAGE})
 
@@ -107,7 +109,7 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
         raise RetirementRefused(sorted(problems, key=lambda problem: problem.code in _CONFIRMABLE), unknown)
     unconfirmed = replace(task, lose_queued_writes=False)
     needs_override = any(problem.code == RETIRE_MAYBE_OUTAGE for item in inspections.values() for problem in refusals(unconfirmed, item))
-    leftovers = [f"{title} depends on the LUN and stays configured: {removal}" for title, removal in needed_by]
+    leftovers = [PlanWarning(f"{title} depends on the LUN and stays configured", capitalized(removal)) for title, removal in needed_by]
     of_nodes = _dead_warnings(view, inspections) if dead else _plain_warnings(task, inspections)
     return Plan(
         task=task,
@@ -116,7 +118,7 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
         inactive_volumes=() if dead else sorted({volume for item in inspections.values() for volume in item.inactive_volumes}),
         contents={key: text for item in inspections.values() for key, text in (item.contents or {}).items()},
         needs_override=needs_override,
-        warnings=[*_warnings(view, task, needs_override=needs_override), *of_nodes, *leftovers],
+        risks=[*_warnings(view, task, needs_override=needs_override), *of_nodes, *leftovers],
     )
 
 
@@ -245,9 +247,9 @@ def _dead_warnings(view: ClusterView, inspections: Mapping[str, LunInspection]) 
         yield f"on {list_nodes(names, node_count, MAX_NAMED)}, the LUN stays listed in {entry}"
 
 
-def _plain_warnings(task: Task, inspections: Mapping[str, LunInspection]) -> Iterator[str]:
+def _plain_warnings(task: Task, inspections: Mapping[str, LunInspection]) -> Iterator[PlanWarning]:
     if storages := sorted({storage for item in inspections.values() for storage in _bounded(item.rescanned_by)}):
-        yield rescan_advice(task, storages)
+        yield PlanWarning(*rescan_advice(task, storages))
 
 
 def _bounded(texts: Sequence[str]) -> list[str]:

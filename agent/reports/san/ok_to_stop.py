@@ -35,7 +35,7 @@ from apply.cells.audit.iscsid import IscsidFacts
 from apply.cells.audit.paths import PathFacts
 from apply.cells.connections import ConnectionFacts
 from apply.cells.link_ages import Purpose
-from store.codes.advice import Advice, steps_json
+from store.codes.advice import steps_json
 from store.document import SAN_PREFIX
 from store.errors import UsageError, quote_for_message
 from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP
@@ -111,7 +111,8 @@ def evaluate(view: ClusterView, san: San, request: StopRequest, confirmed_by: Co
         "would_lose": [],  # the caller lists them, which takes long in a large cluster
     }
     if steps := reconnection_steps(current_reasons(view, view.fresh_nodes())):
-        body["steps"] = steps
+        body["steps"] = [step.text for step in steps]
+        body["reconnections"] = [step.json() for step in steps]
     if confirmed_by is None:
         body["not_checked"].append(
             {"topic": "recent-changes", "message": "ALUA transitions, and paths and users that changed since the nodes' last scans"}
@@ -140,7 +141,7 @@ def _cause_json(cause: Caveat, command: Sequence[str]) -> StopCauseJson:
         "message": cause.why,
         "parameters": dict(cause.parameters),
         "nodes": list(cause.nodes),
-        "steps": steps_json(Advice.of(*cause.step_texts(command))),
+        "steps": steps_json(cause.advice(command)),
         "while_waiting": cause.text(is_waiting=True),
     }
 

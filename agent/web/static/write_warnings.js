@@ -32,7 +32,7 @@ const asFinding = (warning) => (typeof warning === "string" ? { message: warning
 
 /** Return the warnings of a change, of a task's plan, and of accepted paths. */
 function findingsOf({ warnings = [], plan, accepted }) {
-  const findings = [...warnings, ...(plan?.warnings ?? [])].map(asFinding);
+  const findings = [...warnings, ...(plan?.risks ?? [])].map(asFinding);
   const risks = Array.isArray(accepted) ? accepted.filter(({ warning }) => warning) : [];
   for (const [warning, entries] of Map.groupBy(risks, (entry) => entry.warning)) {
     findings.push({ message: `${abbreviate(entries.map(({ node }) => node))}: ${warning}` });

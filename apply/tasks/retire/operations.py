@@ -105,7 +105,7 @@ class _Retirement:
             await self._refuse(reasons, inspection)
         await self._steps.record_paths(inspection)
         if inspection.rescanned_by:
-            self._notes.append(rescan_advice(self._task, inspection.rescanned_by))
+            self._notes.append(". ".join(rescan_advice(self._task, inspection.rescanned_by)))
         await self._remove(inspection)
 
     async def retire_dead(self) -> None:

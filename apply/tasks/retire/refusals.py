@@ -57,11 +57,12 @@ def with_dead_hint(task: Task, refusal: Finding) -> Finding:
     return refusal._replace(advice=Advice.of(offer, first._replace(template=f"Otherwise: {first.template}"), *others))
 
 
-def rescan_advice(task: Task, storages: Sequence[str]) -> str:
-    """Return the order of steps for a LUN that these Proxmox VE storages find again."""
+def rescan_advice(task: Task, storages: Sequence[str]) -> tuple[str, str]:
+    """Return the fact and the order of steps for a LUN that these Proxmox VE storages find again."""
+    command = shell_command("pathmesh", "lun", "retire", task.wwid)
     return (
-        f"Proxmox VE rescans its storage {listing(storages)}, so the path devices stay for now. After this retirement, "
-        f"unmap the LUN on the array, and then run `{shell_command('pathmesh', 'lun', 'retire', task.wwid)}` once more"
+        f"Proxmox VE rescans its storage {listing(storages)}, so the path devices stay for now",
+        f"After this retirement, unmap the LUN on the array, and then run `{command}` once more",
     )
 
 

@@ -15,12 +15,16 @@ from typing import Any
 import pytest
 
 from agent.api.app import OPERATIONS
+from agent.api.errors import with_own_node
+from agent.api.operations import monitoring
 from agent.api.routes import Access
 from agent.base.access.clients import Client
 from agent.base.statedir.bootstrap import init_cluster
 from agent.web.headers import SECURITY_HEADERS
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports
+from store.codes.advice import Advice
+from store.errors import PathmeshError
 from store.limits import limit
 from tests.agent.web.client import Browser, connects, link
 from tests.support.nodes import LiveNode, make_settings
@@ -118,6 +122,25 @@ def test_a_session_acts_as_the_user_who_requested_the_link(browser: Browser, web
     assert me["uid"] == own["uid"] and me["may_write"] and len(me["session"]) == 8 and own["session"] is None
     assert {k: v for k, v in me.items() if k != "session"} == {k: v for k, v in own.items() if k != "session"}
     assert browser.ask("GET", "/")[0] == 200
+
+
+@pytest.mark.parametrize("error", [PathmeshError("it failed", hint="Run `pathmesh doctor`"), RuntimeError("a bug")])
+def test_an_error_names_the_node_of_its_command_only_for_the_page(
+    browser: Browser, web_node: Any, monkeypatch: pytest.MonkeyPatch, error: Exception
+) -> None:
+    async def fail(*_: object) -> None:
+        raise error
+
+    monkeypatch.setattr(monitoring, "look_up_problem", fail)
+    problem = json.loads(browser.ask("GET", "/v1/problems/0a")[2])
+    assert problem["hint"].endswith("` (on n1)") and [step["nodes"] for step in problem["steps"]] == [["n1"]]
+    assert web_node.ask("GET", "/v1/problems/0a").json["hint"].endswith("`")
+
+
+@pytest.mark.parametrize("place", ["on n2", "on NODE", "<place:on that node>", "<fixed:on each node>"])
+def test_a_command_of_an_error_keeps_its_own_place(place: str) -> None:
+    advice = Advice.of(f"Run `pathmesh doctor` {place}")
+    assert with_own_node(advice, "n1", ["n1", "n2"]) == advice
 
 
 def acting_for(node: Any, uid: int, *groups: int) -> Browser:

@@ -106,7 +106,7 @@ async def _prepare(node: Node) -> None:
 
 async def _create(node: Node, request: Request, plan: Plan, reason: str) -> JsonResponse[TaskCreationJson]:
     dry_run, task_id = query_flag(request, "dry_run"), plan.task.id
-    plan = replace(plan, warnings=[*plan.warnings, *agentless_warnings(node.view, plan.task)])
+    plan = replace(plan, risks=[*plan.risks, *agentless_warnings(node.view, plan.task)])
     if not dry_run:
         await node.host.tasks.created(task_id)
     dot = await create_task(node.view, node.writer, plan.task, reason=reason, dry_run=dry_run)

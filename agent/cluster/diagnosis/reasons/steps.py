@@ -12,6 +12,7 @@ from apply.cells.connections import ConnectionSettings, Key
 from apply.cells.path_reasons import DownPaths, ListedDevice, Reason, Remedy
 from apply.host.identity.transports import Medium, is_in_session, medium_of
 from apply.host.scsi.devices import attribute_file
+from store.codes.advice import Step
 from store.grouping import group_by
 from store.shell import shell_command
 
@@ -94,10 +95,10 @@ def reason_step(paths: Sequence[ExplainedPaths], reasons: Reasons, problem_id: s
     return ReasonStep(_for_medium(key, chosen), reason, values, candidates, has_others and key not in ("candidates", "candidates.recent"))
 
 
-def reconnection_steps(reasons: Reasons) -> list[str]:
+def reconnection_steps(reasons: Reasons) -> list[Step]:
     """Return the step of each node whose kernel has given paths up."""
-    steps = (reason_step(reasons.given_up(reasons.of_node(name)), reasons, "") for name in sorted(reasons.san.nodes))
-    return [step.text_without_agent for step in steps if step is not None]
+    steps = {name: reason_step(reasons.given_up(reasons.of_node(name)), reasons, "") for name in sorted(reasons.san.nodes)}
+    return [Step(step.text_without_agent, nodes=(name,)) for name, step in steps.items() if step is not None]
 
 
 def _connect_step(paths: Sequence[ExplainedPaths], total: int, reasons: Reasons, problem_id: str) -> ReasonStep:

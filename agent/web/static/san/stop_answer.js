@@ -88,10 +88,11 @@ export function answerView(answer) {
   return [h("p", { class: "san-verdict", "data-state": STYLES[verdict] }, stateIcon(STYLES[verdict]), h("strong", {}, t(`san.stop.${verdict}`))), ...explain(answer)];
 }
 
-function explain({ answer, causes = [], warnings = [], would_lose: losses = [], not_checked: omissions = [] }) {
+function explain({ answer, causes = [], reconnections = [], warnings = [], would_lose: losses = [], not_checked: omissions = [] }) {
   const luns = [...Map.groupBy(losses, ({ lun }) => lun).values()];
   return [
     ...causes.map(causeView),
+    ...reconnections.map((step) => h("p", { lang: "en" }, commandView(step.text, {}, { steps: [step] }))),
     luns.length > 0 && h("p", {}, t("san.stop.would-lose", { n: luns.length })),
     luns.length > 0 && h("ul", {}, luns.slice(0, MAX_LOSSES_SHOWN).map(describeLoss),
       luns.length > MAX_LOSSES_SHOWN && h("li", {}, t("search.more", { n: luns.length - MAX_LOSSES_SHOWN }))),

@@ -25,7 +25,7 @@ export async function startTask({ path, preview = null, onRefused = () => {}, ..
   let id = null;
   const confirm = async (body) => {
     try {
-      ({ id } = (await write("POST", path, { body, waitsMs: INSPECTION_MS, shown: preview?.plan?.warnings })).body.task);
+      ({ id } = (await write("POST", path, { body, waitsMs: INSPECTION_MS, shown: preview?.plan?.risks })).body.task);
     } catch (error) {
       if (error.uncertain) throw new Error(t("tasks.uncertain", { why: error.message }));
       onRefused();

@@ -57,11 +57,11 @@ export class PlanPreview {
   }
 }
 
-function planView({ nodes, warnings }) {
+function planView({ nodes, risks }) {
   // Nodes with the same steps share one section, so that the plan for a large cluster stays short.
   const groups = Map.groupBy(nodes, ({ actions, users }) => JSON.stringify([actions, users]));
   return [
-    warnings.length > 0 && problemList("degraded", warnings.map((message) => ({ message }))),
+    risks.length > 0 && problemList("degraded", risks),
     ...[...groups.values()].map((group) => h("section", {},
       h("h3", {}, isolated(group.map(({ node }) => node).join(", "))),
       group[0].users.length > 0 && h("div", { class: "fault" }, h("p", {}, t("tasks.plan.users")), textList(group[0].users)),

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from agent.cluster.diagnosis.reasons.connect import connect_caveats, connect_commands
 from agent.cluster.diagnosis.reasons.lookup import Reasons
-from agent.cluster.diagnosis.reasons.steps import reason_step
+from agent.cluster.diagnosis.reasons.steps import reason_step, reconnection_steps
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link
 from agent.cluster.san.paths import Group, PathState, Pattern, SanNode, SanPath
@@ -67,6 +67,15 @@ def test_a_controller_that_was_given_up_has_its_command_during_a_maintenance(nod
     paths = reasons.given_up(reasons.of_link(link, {"nqn.a"}))
     assert reason_step(paths, reasons, "0000000a").key == f"not-connected.connect.{variant}"
     assert not reasons.given_up(reasons.of_link(link, {"nqn.b"})), "another subsystem has its own controllers"
+
+
+def test_a_reconnection_is_a_step_with_its_node():
+    settings = ConnectionSettings("nvme:tcp:->10.0.1.200:4420", lun="nqn.a", nqn="nqn.a")
+    ends = path_ends(settings.path)
+    san = San([SanNode("n2", (Group(Pattern((SanPath(*ends, PathState.LOST),)), frozenset({"nqn.a"})),))])
+    reports = {"n2": PathReasons([DownPaths(*ends, "not-connected", remedy="connect", rest=True)], [settings])}
+    [reconnection] = reconnection_steps(Reasons(san, reports))
+    assert reconnection.nodes == ("n2",) and "`nvme connect" in reconnection.text and "` on n2" in reconnection.text
 
 
 def test_a_session_is_never_given_up():

@@ -27,3 +27,9 @@ def test_the_type_of_a_step_decides_its_forms(step, usual, waiting, whole):
 def test_a_name_is_never_read_as_a_template():
     item = caveat("maintenance", "{part} is in maintenance", part="{luns}").after("{luns} waits, because", luns="LUN {a}")
     assert item.why == "LUN {a} waits, because {luns} is in maintenance"
+
+
+def test_a_host_command_names_the_node_that_the_caveat_is_about():
+    item = caveat("report-incomplete", "it hangs", "Run `multipathd show maps` <place:on that node>", WAIT)._replace(nodes=("n2",))
+    steps = [(step.text, step.nodes) for step in item.advice(COMMAND).steps]
+    assert steps == [("Run `multipathd show maps` (on n2)", ("n2",)), (f"Run `{WHOLE} --wait`", ())]

@@ -63,7 +63,9 @@ async def test_an_iscsi_storage_of_proxmox_is_no_dependency(site: Site) -> None:
     assert A in site.view.proxmox.users
     plan = site.retire(free(rescanned_by=["san"]))
     assert [plan.actions[node][-1].split()[0] for node in ("n1", "n2")] == ["Delete", "Leave"]
-    [advice] = plan.warnings
+    [advice], [risk] = plan.warnings, plan.json()["risks"]
+    assert advice == f"{risk['message']}. {risk['hint']}" and "`" not in risk["message"]
+    assert risk["steps"][0]["commands"] == [{"name": "lun retire", "arguments": [A], "placeholders": []}]
     assert advice.endswith(f"unmap the LUN on the array, and then run `pathmesh lun retire {A}` once more")
 
 
@@ -127,8 +129,8 @@ async def test_a_storage_that_has_other_luns_is_never_to_be_removed(site: Site, 
     storages = Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {"proxmox:guests": {"type": "lvm", "luns": luns}}})
     await site.report("n2", storages, Cell(STORAGE_GROUPS, "groups", "healthy", (), {"groups": {wwid: ["vms"] for wwid in luns}}))
     own, proxmox = site.retire(free(unmapped=True, volume_group="vms", other_disks=other_disks), dead=True).warnings
-    assert own.endswith("take the LUN out of vms. Keep that storage for its other disks, and give it another base")
-    assert proxmox.endswith("take the LUN out of guests. Keep that storage for its other disks")
+    assert own.endswith("Take the LUN out of vms. Keep that storage for its other disks, and give it another base")
+    assert proxmox.endswith("Take the LUN out of guests. Keep that storage for its other disks")
 
 
 async def test_a_storage_on_another_lun_is_no_obstacle(site: Site) -> None:

@@ -91,7 +91,7 @@ AT_RISK = free(volume_group="vms", autoactivated_groups=["vms"])
 )
 def test_the_cure_takes_the_lock_if_any_node_needs_it_or_has_not_ruled_that_out(second, programs, place):
     [warning] = activation_warnings({"n1": AT_RISK, "n2": second}, 2)
-    assert [words[0] for words in commands_in(warning)] == programs and place in warning
+    assert [words[0] for words in commands_in(warning.hint)] == programs and place in warning.hint
 
 
 async def test_a_rescan_concerns_all_hosts_of_proxmox(site):
@@ -103,4 +103,4 @@ async def test_a_rescan_concerns_all_hosts_of_proxmox(site):
 @pytest.mark.parametrize("inspection", [free(autoactivated_groups=["vms"]), free(lvm_known=False)])
 def test_a_warning_says_when_it_applies_to_all_nodes(inspection, node_count, nodes):
     [warning] = activation_warnings({f"n{number}": inspection for number in range(1, 10)}, node_count)
-    assert nodes in warning
+    assert nodes in warning.message
