@@ -33,7 +33,7 @@ async function lunOf(word) {
 /** Confirm a change of the configuration, and show its rollout. */
 async function change(app, method, path, body) {
   const { changeDialog } = await import("./change_dialog.js");
-  const edit = await changeDialog(app, method, path, body);
+  const edit = await changeDialog(method, path, body);
   if (edit !== null) app.go("history", { edit });
 }
 
