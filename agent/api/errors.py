@@ -16,7 +16,7 @@ from agent.responses.writes import ErrorDetailsJson, ErrorJson
 from store.codes.advice import Advice, Hint, steps_json, text_of
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
 from store.codes.finding import finding_at, with_hosts
-from store.codes.hints import NODE, has_marks, names_host
+from store.codes.hints import NODE, marks_in, names_host
 from store.codes.host import INTERNAL, MONITOR_MODE, PURGE_FAILED, STOPPING
 from store.codes.node_lifecycle import CLONED
 from store.codes.revocation import KEY_REPLACED, KEY_UNSIGNED
@@ -78,7 +78,7 @@ def problem_response(status: HTTPStatus, code: str, message: str, hint: Hint = "
 def with_own_node(advice: Advice, own: str, members: Iterable[str]) -> Advice:
     """Return an error's advice with this node named for its host-specific commands, unless the advice has a place for them."""
     others = {NODE, *members} - {own}
-    if any(has_marks(step.template) or step.nodes for step in advice.steps) or any(names_host(advice.text, name) for name in others):
+    if any(marks_in(step.template) or step.nodes for step in advice.steps) or any(names_host(advice.text, name) for name in others):
         return advice
     return with_hosts(advice, (own,), own)
 

@@ -121,11 +121,6 @@ def has_fixed_place(hint: str) -> bool:
     return "<fixed:" in hint
 
 
-def has_marks(hint: str) -> bool:
-    """Return whether a hint says where a command runs, with either mark."""
-    return _MARK.search(hint) is not None
-
-
 def names_host(hint: str, name: str) -> bool:
     """Return whether the name of a node, or NODE, occurs outside the commands of a hint."""
     return re.search(rf"(?<![\w./-]){re.escape(name)}(?![\w-])", " ".join(hint.split("`")[::2])) is not None
