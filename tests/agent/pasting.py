@@ -14,7 +14,7 @@ import click
 
 from agent.cli.base import global_options
 from agent.cli.root import root
-from store.codes.hints import placeholders
+from store.codes.hints import marks_in, placeholders
 
 _GLOBAL_OPTIONS = {name: option for option in global_options(environment=False) for name in option.opts}
 _WRAP = re.compile(r"\n {4,}(?! |[a-z ]+: |pathmesh )")
@@ -91,6 +91,7 @@ def check_syntax(words):
 def check_steps(arguments, output):
     """Fail unless the steps that `pathmesh` has printed for these arguments run as printed."""
     faults = list(step_faults(arguments, output))
+    faults += [f"shows a template's mark: {mark}" for _, mark in marks_in(output)]
     assert not faults, f"pathmesh {shlex.join(arguments)}:\n" + "\n".join(faults)
 
 

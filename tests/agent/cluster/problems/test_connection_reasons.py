@@ -6,7 +6,7 @@ from agent.cluster.diagnosis.connections import connection_advice, explain_failu
 from agent.cluster.diagnosis.last_outage import as_error
 from gossip.peers.failure_detector import PeerStatus
 from gossip.wire.failures import Connected, ConnectionFailure, FailureReason
-from store.codes.advice import Advice
+from store.codes.advice import Advice, text_of
 from store.codes.finding import finding
 from store.codes.hints import commands_in
 from store.codes.maps import REPORTER_OFFLINE
@@ -57,7 +57,7 @@ def test_a_missing_route_may_be_a_firewalls_answer():
 def test_a_reason_replaces_no_special_advice():
     failure = explained(FailureReason.SILENT)
     silence = finding(REPORTER_OFFLINE, hint=Advice.of("Restore the paths"), nodes=["n2"])
-    assert connection_advice(silence, ["n2"], {"n2": failure}).text == f"Restore the paths. {failure.message}. {failure.step}"
+    assert connection_advice(silence, ["n2"], {"n2": failure}).text == f"Restore the paths. {failure.message}. {text_of(failure.step)}"
 
 
 def test_a_reason_replaces_the_general_advice_after_an_outage_too():

@@ -84,8 +84,8 @@ def clocks(monkeypatch: pytest.MonkeyPatch) -> Iterator[Clocks]:
 def test_both_nodes_notice_a_step_and_its_correction_within_a_poll(clocks: Clocks, error: int, direction: str, opposite: str) -> None:
     assert clocks.findings("n1") == clocks.findings("n2") == []
     clocks.set(error)
-    assert clocks.findings("n1", "wall clock") == [f"the wall clock of n2 is 10 minutes {direction} this node's clock"]
-    assert clocks.findings("n2", "wall clock") == [f"the wall clock of n1 is 10 minutes {opposite} this node's clock"]
+    assert clocks.findings("n1", "wall clock") == [f"the wall clock of n2 is 10 min {direction} this node's clock"]
+    assert clocks.findings("n2", "wall clock") == [f"the wall clock of n1 is 10 min {opposite} this node's clock"]
     clocks.cluster.wait(HOST_CHECK_SECONDS)
     clocks.set(0)
     assert clocks.findings("n1", "wall clock") == clocks.findings("n2", "wall clock") == []
@@ -97,6 +97,6 @@ def test_both_nodes_notice_a_step_and_its_correction_within_a_poll(clocks: Clock
 def test_a_restart_with_another_clock_is_noticed(clocks: Clocks, error: int, direction: str, opposite: str) -> None:
     clocks.restart(error)
     clocks.exchange_updates()
-    assert clocks.findings("n1", "wall clock") == [f"the wall clock of n2 is 10 minutes {direction} this node's clock"]
+    assert clocks.findings("n1", "wall clock") == [f"the wall clock of n2 is 10 min {direction} this node's clock"]
     clocks.restart(0)
     assert clocks.findings("n1", "wall clock") == clocks.findings("n2") == []
