@@ -1,5 +1,6 @@
 """Every write of the page shows the warnings that its command prints."""
 
+import json
 import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
@@ -14,6 +15,7 @@ from tests.browser.configuration_panel import DEVICE, go, option, save
 UNREPLICATED = "no other node has this change yet, because none is reachable. They receive it when they reconnect."
 TRIAL_ENDED = "status of (404|422)"
 WRITERS = {
+    "audit_acceptances.js",
     "configuration/writes.js",
     "conflicts/card.js",
     "history/revert.js",
@@ -96,6 +98,14 @@ def writes(node: Node, san: SimulatedSan) -> Iterator[Write]:
     wait_for("a path is lost", lambda: b"remain usable" in node.ask("POST", f"{accept}?dry_run=true", {"nodes": ["n1"]}).body)
     yield Write("widgets/accept_form.js", dry_run("lun accept vm-01 --node n1"), "POST", accept, {"body": {"nodes": ["n1"]}})
 
+    (node.directory / "etc/conf.d/local.conf").write_text("defaults {\n no_path_retrys 5\n}\n")
+    checks = json.loads(node.run("audit", "--json", check=False).stdout)["checks"]
+    [warning] = next(check["warnings"] for check in checks if check["code"] == "local-file-broken")
+    node.run("accept", warning["id"], "--reason", "test")
+    [accepted] = [item["id"] for item in node.get("/v1/acceptances")["acceptances"] if item["kind"] == "audit"]
+    printed = dry_run(f"accept --revoke {accepted}")
+    yield Write("audit_acceptances.js", printed, "POST", "/v1/acceptances/revoke", {"body": {"ids": [accepted]}})
+
     body = {"ports": ["CT1.FC1"], "controller": "CT0"}
     yield Write("san/label_dialog.js", dry_run("san label CT1.FC1 --controller CT0"), "POST", "/v1/san/labels", {"body": body})
 
@@ -165,7 +175,7 @@ def test_each_write_shows_the_warnings_of_its_command(site: tuple[Cluster, Simul
         if write.printed:
             warned.add(write.module)
     assert walked == WRITERS
-    assert warned >= WRITERS - {"trials/card.js"}
+    assert warned >= WRITERS - {"trials/card.js", "audit_acceptances.js"}
     accessible(page)
 
     go(page, "defaults")

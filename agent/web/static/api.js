@@ -127,6 +127,9 @@ export async function write(method, path, { body, text, digest, dryRun = false, 
   return result;
 }
 
+/** Ask a question that needs a POST, because the nodes examine their hosts for it. It writes nothing, so no write is announced. */
+export const inspect = (path, { waitsMs }) => request("POST", path, (response) => response.json(), { waitsMs });
+
 /** Open an event stream and return its body as a stream of bytes. `signal` aborts it. */
 export async function stream(path, { headers, signal }) {
   let response;

@@ -1,6 +1,6 @@
 // What a write removes, and what uses it. Every confirmation of a save, a resolution, a revert or an aborted trial shows this.
 
-import { get, Problem, segment, write } from "../api.js";
+import { get, Problem, inspect, segment } from "../api.js";
 import { fill, h, isolated } from "../dom.js";
 import { keyName } from "../history/labels.js";
 import { t } from "../strings.js";
@@ -54,7 +54,7 @@ async function lunsOf(keys) {
 const unknownText = (why) => t("configuration.users-unknown", { why });
 
 async function usersView(wwid, name) {
-  const { nodes } = (await write("POST", `/v1/luns/${segment(wwid)}/users`, { waitsMs: INSPECTION_MS })).body;
+  const { nodes } = await inspect(`/v1/luns/${segment(wwid)}/users`, { waitsMs: INSPECTION_MS });
   const lines = [...Map.groupBy(Object.keys(nodes), (node) => usersText(nodes[node]))];
   return h("div", {}, h("p", {}, h("strong", {}, t("configuration.users-of", { name }))),
     h("ul", { class: "plain-list" }, lines.map(([line, alike]) => h("li", {}, isolated(alike.join(", ")), ": ", isolated(line)))));
