@@ -1,5 +1,6 @@
 """Old data never looks current, on any panel or in any dialog."""
 
+import re
 from typing import Any
 
 import pytest
@@ -7,7 +8,7 @@ from playwright.sync_api import Page, expect
 
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.patience import patient
-from tests.browser.navigation import start_tour
+from tests.browser.navigation import open_panel, start_tour
 
 LOOKS_CURRENT = """(place) => {
   const found = new Set();
@@ -43,6 +44,7 @@ def test_every_panel_and_dialog_is_marked_without_an_agent_and_without_a_session
 
     n1.stop("agent")
     expect(page.locator("#stale")).to_contain_text("No connection")
+    expect(page.locator("#stale")).to_contain_text("or earlier")  # a hidden panel has the data of its last visit
     assert looks_current(page) == []
 
     page.evaluate("() => { location.hash = '#/nodes'; }")
@@ -51,6 +53,7 @@ def test_every_panel_and_dialog_is_marked_without_an_agent_and_without_a_session
     expect(note).to_contain_text("No connection")
     n1.start_agent()
     expect(note).to_contain_text("web-login", timeout=patient(15_000))
+    expect(note).to_contain_text("or earlier")
     axe(page, "a dialog with old data")
     page.keyboard.press("Escape")
     expect(page.locator("dialog")).to_have_count(0)
@@ -71,3 +74,24 @@ def test_one_request_that_keeps_failing_or_hangs_marks_every_panel(cluster: Any,
     assert looks_current(page) == []
     page.unroute("**/v1/nodes")
     expect(page.locator("#stale")).to_be_hidden()
+
+
+def test_panels_that_are_opened_again_without_an_agent_promise_no_answer_and_follow_the_address(site: Any, visit: Any) -> None:
+    n1 = site[0].nodes[0]
+    page = visit(n1, "#/history?q=nothing-has-this", loses=True, allowed=("status of 4",)).page
+    summary = page.locator(".history .panel-head [role=status]")
+    expect(summary).to_contain_text("0 matches")
+    open_panel(page, "san")
+    page.locator(".san-part[data-part^='fc:']").first.click()
+    answer = page.locator(".san-answer")
+    expect(answer).to_have_attribute("data-answer", re.compile("yes|no$|unknown"))
+    open_panel(page, "nodes")
+
+    n1.stop("agent")
+    expect(page.locator("#stale")).to_contain_text("No connection")
+    page.go_back()
+    expect(answer).to_have_attribute("data-answer", "offline")
+    page.evaluate("() => { location.hash = '#/history'; }")
+    expect(page.locator(".history .entry").first).to_be_visible()
+    expect(summary).not_to_contain_text("match")
+    n1.start_agent()

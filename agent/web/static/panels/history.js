@@ -61,6 +61,7 @@ class History {
     this.#log.linked = edit || null;
     if (edit) this.#list.expand(edit);
     this.#setVisible(true);
+    if (this.#log.entries.length) this.#paint(); // the search applies even if the agent does not respond
     this.#load().then(() => edit && this.#list.scrollTo(edit));
   }
 

@@ -35,7 +35,7 @@ export class StopAnswer {
     const reload = throttle(this.#load, THROTTLE_MS);
     for (const kind of ["matrix", "event", "gap", "resumed", "state"]) {
       live.on(kind, () => {
-        if (!this.#part) return;
+        if (!this.#part) return this.#show(null); // without an agent, a panel that is opened again shows this placeholder
         this.#generation += 1;
         if (live.state !== "live" || this.#answer?.answer === "yes") this.#show(null);
         else this.#show(this.#answer);
