@@ -139,6 +139,40 @@ def test_a_consent_covers_only_the_losses_that_were_shown(cluster: Cluster, visi
     assert started == [{"on": True, "reason": "", "expires_seconds": None, "part": "fabric:A", "even_if_unsafe": True}]
 
 
+def test_a_refused_maintenance_is_checked_again_without_consent(cluster: Cluster, visit: Any) -> None:
+    refusals = [YES | {"answer": "no", "would_lose": [{"lun": name, "name": name, "node": "n1"}]} for name in ("vm-01", "vm-02")]
+    started = []
+
+    def maintain(route: Route) -> None:
+        body: Any = route.request.post_data_json
+        if refusals and not body.get("even_if_unsafe"):
+            return route.fulfill(status=422, json={"code": "not-ok-to-stop", "check": refusals.pop(0)})
+        if "dry_run" not in route.request.url:
+            started.append(body)
+        return route.fulfill(json={"warnings": []})
+
+    page = visit(cluster.nodes[0], allowed=("status of 422",)).page
+    page.route("**/v1/san/ok-to-stop?*", lambda route: route.fulfill(json=YES))
+    page.route("**/v1/san/maintenance*", maintain)
+    open_large_san(page)
+    page.locator(".san-part[data-part='fabric:A']").click()
+    page.get_by_role("button", name="Start maintenance").click()
+    dialog = page.get_by_role("dialog")
+    start, again = (dialog.get_by_role("button", name=name, exact=True) for name in ("Start", "Check again"))
+    start.click()
+    dialog.get_by_label("Start the maintenance anyway").check()
+    again.click()
+    expect(dialog).to_contain_text("vm-02")
+    expect(start).to_be_disabled()
+    again.click()
+    expect(dialog).not_to_contain_text(re.compile("vm-02|not started"), use_inner_text=True)
+    expect(start).to_be_enabled()
+    assert started == []
+    start.click()
+    expect(dialog).to_have_count(0)
+    assert [body.get("even_if_unsafe") for body in started] == [None]
+
+
 def test_causes_whose_ports_are_up_are_drawn_and_the_graphs_follow_the_selection(cluster: Cluster, visit: Any, accessible: Any) -> None:
     host, slow, flapping, other = "pve01/fc:21000024ff4c0100", "fc:524a937c5a1e0000", "fc:524a937c5a1e0001", "fc:524a937c5a1e0020"
     counts = {"paths": 80, "luns": 40, "nodes": 2, "paths_left": 4, "message": "in English"}
