@@ -106,10 +106,16 @@ class AuditGapJson(AuditPlaceJson, AuditEntryJson):
 
 
 class AuditNoteJson(AuditPlaceJson):
-    """A statement that is no warning. A `detail` describes a sound setup."""
+    """A statement that is no warning. A `detail` describes a sound setup.
+
+    If `text` ends with a step, `statement` and `hint` are its two parts, and `steps` is the typed form of the hint.
+    """
 
     text: str
     detail: bool
+    statement: NotRequired[str]
+    hint: NotRequired[str]
+    steps: NotRequired[list[StepJson]]
 
 
 class AuditCheckJson(TypedDict):

@@ -7,10 +7,12 @@ from concurrent.futures import ProcessPoolExecutor
 from playwright.sync_api import expect
 
 from agent.cli.commands.audit.page import report_page
+from agent.features.audit.model.check import Note
 from scripts.cluster.nodes import Cluster, running
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import write_hand_made_lun
 from tests.agent.features.audit.blacklisting import blacklisted_report
+from tests.agent.features.audit.reports import giving, report_of
 
 
 def test_a_warning_is_shown_first_and_can_be_accepted(browser, tmp_path_factory, visit, axe, accessible):
@@ -70,6 +72,10 @@ def test_the_panel_shows_a_fold_once_and_the_html_report_fits_a_phone(cluster, v
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
         report = pool.submit(blacklisted_report).result(patient(120))
     [fold] = [warning["fold"] for check in report["checks"] for warning in check["warnings"] if "fold" in warning]
+    wwid = "36001405" + "1" * 25
+    [noting] = report_of(giving("paths-without-map", Note("n1", "no map: `rm x`", step=f"Run `pathmesh lun add {wwid}`")))["checks"]
+    assert noting["notes"][0]["text"] == f"no map: `rm x`. Run `pathmesh lun add {wwid}`"
+    report["checks"].append(noting)
     page = visit(cluster.nodes[0], "#/audit", loses=True, viewport={"width": 390, "height": 844}).page
     page.route("**/v1/audit?*", lambda route: route.fulfill(json=report))
     page.reload()
@@ -77,6 +83,9 @@ def test_the_panel_shows_a_fold_once_and_the_html_report_fits_a_phone(cluster, v
     finding = page.locator(".audit > .audit-checks > [data-code=layer-not-persistent]")
     for text in (fold["where"], fold["steps"][0], fold["accept_command"]):
         expect(finding).to_contain_text(text)
+    note = page.locator(".audit > .audit-checks > li", has_text="no map: `rm x`")
+    expect(note.locator(".command")).to_have_text([f"pathmesh lun add {wwid}"])
+    expect(note.get_by_role("button", name="Add")).to_be_visible()
 
     phone = page.context.new_page()
     phone.set_content(report_page(report))

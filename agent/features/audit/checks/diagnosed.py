@@ -37,7 +37,7 @@ def _host_problems(evidence: AuditEvidence) -> Iterator[Result]:
                 yield warning._replace(node=node, failover=failover, reboot=reboot)
     for node in evidence.nodes:
         for gap in gaps_without_luns(evidence.cells, node, has_agent=evidence.config is not None):
-            yield Note(node, f"no SAN LUN: {gap.message}. {gap.hint}")
+            yield Note(node, f"no SAN LUN: {gap.message}", step=gap.hint)
         yield from _uncompared_mounts(evidence, node)
         yield Examined(node, 1)
 

@@ -123,6 +123,12 @@ class Note(NamedTuple):
     node: str
     text: str
     luns: Collection[str] = ()
+    step: str = ""
+
+    @property
+    def with_step(self) -> str:
+        """The statement, followed by the step if there is one."""
+        return f"{self.text}. {self.step}" if self.step else self.text
 
 
 class DetailNote(Note):

@@ -4,6 +4,7 @@ import re
 import time
 from collections import Counter, defaultdict
 from collections.abc import Sequence
+from typing import cast
 
 from agent import __version__
 from agent.base.german import german_texts
@@ -24,8 +25,17 @@ from agent.features.audit.report.inventory import examined_json, has_storage, lu
 from agent.features.audit.report.layers import layers_json
 from agent.features.audit.report.linked_problems import ProblemLinks, ShownProblems
 from agent.features.audit.report.outage import outage_json
-from agent.responses.audit import AuditCheckJson, AuditGapJson, AuditPlaceJson, AuditReportJson, AuditVerdict, AuditWarningJson, CheckStatus
-from store.codes.advice import Advice, as_advice
+from agent.responses.audit import (
+    AuditCheckJson,
+    AuditGapJson,
+    AuditNoteJson,
+    AuditPlaceJson,
+    AuditReportJson,
+    AuditVerdict,
+    AuditWarningJson,
+    CheckStatus,
+)
+from store.codes.advice import Advice, as_advice, steps_json
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Effect, Severity
 from store.codes.finding import Subject, finding
@@ -141,10 +151,7 @@ def _check_json(outcome: Outcome, evidence: AuditEvidence, problems: ShownProble
         "status": status_of(outcome),
         "warnings": [{**own, **fields} for (own, _), fields in zip(warnings, of_warnings, strict=True)],
         "not_checked": [{**own, **fields} for (own, _), fields in zip(gaps, of_gaps, strict=True)],
-        "notes": [
-            {"text": evidence.label_ports(text), **_place_json(places, evidence), "detail": text in outcome.details}
-            for text, places in outcome.notes.items()
-        ],
+        "notes": [_note_json(outcome, text, evidence) for text in outcome.notes],
         "examined": outcome.examined,
         "unit": check.objects.noun,
     }
@@ -193,6 +200,15 @@ def _warning(check: Check, item: FoldedWarning, evidence: AuditEvidence, problem
     }
     traits = None if repeated else (code, item.is_doubt, warning.broken, consequence, item.acceptance and item.acceptance.reason)
     return document, Entry(warning, traits, place["nodes"], place["luns"], cure["cure"], [item.id], can_accept and not item.acceptance)
+
+
+def _note_json(outcome: Outcome, text: str, evidence: AuditEvidence) -> AuditNoteJson:
+    place = _place_json(outcome.notes[text], evidence)
+    document = cast("AuditNoteJson", {"text": evidence.label_ports(text), **place, "detail": text in outcome.details})
+    if note := outcome.advising_notes.get(text):
+        advice = as_advice(note.step).rewritten(evidence.label_ports)
+        document["statement"], document["hint"], document["steps"] = evidence.label_ports(note.text), advice.text, steps_json(advice)
+    return document
 
 
 def _own_cure(check: Check, item: FoldedWarning) -> Advice:

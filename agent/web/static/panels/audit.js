@@ -197,7 +197,12 @@ function stackItem({ nodes, layers }) {
 }
 
 function noteItems(checks, isDetail) {
-  return checks.flatMap(({ code, notes }) => notes.filter(({ detail }) => detail === isDetail).map((note) => item("note", code, inEnglish(located(note.where, note.text)))));
+  return checks.flatMap(({ code, notes }) => notes.filter(({ detail }) => detail === isDetail).map((note) => noteItem(code, note)));
+}
+
+function noteItem(code, { where, text: whole, statement = whole, hint, steps }) {
+  const message = located(where, statement);
+  return item("note", code, inEnglish(message), hint ? details(...stepEntries([{ hint, steps }], message)) : null);
 }
 
 const inEnglish = (message) => messageView(message, { lang: "en" });

@@ -51,6 +51,8 @@ class Outcome(NamedTuple):
     """The results that are no pass, each with whether it is accepted. They are kept only for the checks of the next boot."""
     gaps: Mapping[str, NotChecked] = {}
     """One of the results that have each reason in `not_checked`."""
+    advising_notes: Mapping[str, Note] = {}
+    """The `notes` that end with a step."""
 
     @property
     def acceptable(self) -> list[FoldedWarning]:
@@ -92,12 +94,13 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
         check,
         sorted(warnings, key=lambda item: item.acceptance is not None),
         fold((gap.reason, gap.node, gap.luns) for gap in gaps),
-        fold((result.text, result.node, result.luns) for result in results if isinstance(result, Note)),
+        fold((result.with_step, result.node, result.luns) for result in results if isinstance(result, Note)),
         sum(result.objects for result in results if isinstance(result, Examined) and result.node not in unchecked_nodes),
-        frozenset(result.text for result in results if isinstance(result, DetailNote)),
+        frozenset(result.with_step for result in results if isinstance(result, DetailNote)),
         doubts,
         objections if check.reboot is Effect.NEEDED else (),
         {gap.reason: gap for gap in gaps},
+        {result.with_step: result for result in results if isinstance(result, Note) and result.step},
     )
 
 

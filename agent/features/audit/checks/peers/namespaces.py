@@ -49,7 +49,7 @@ def _absences(evidence: AuditEvidence, node: str, absent: set[str]) -> Iterator[
         problem = f"{_LACKS}, and that is named in {abbreviate_list(sorted(users[wwid]), 3)}"
         yield Warn(node, problem, f"If the node should use it, {MAP_IT}", [wwid])
     if others := sorted(absent.difference(users)):
-        yield Note(node, f"{_LACKS}. If the node should have it, {fill_placeholders(MAP_IT, {'LUN': others[0]})}", others)
+        yield Note(node, _LACKS, others, f"If the node should have it, {fill_placeholders(MAP_IT, {'LUN': others[0]})}")
 
 
 def _luns_of_link(evidence: AuditEvidence, link: str) -> set[str]:

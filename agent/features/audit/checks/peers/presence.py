@@ -105,18 +105,20 @@ def paths_without_map(evidence: AuditEvidence) -> Iterator[Result]:
 
 def _notes_without_map(node: str, several_paths: set[str], warned_of: Sequence[str], without_map: UnmappedLuns) -> Iterator[Note]:
     """Yield why these LUNs have no map. LUNs with one explanation share a note, whose step then has the placeholder WWID."""
-    alike: dict[str, list[str]] = defaultdict(list)
+    alike: dict[tuple[str, str], list[str]] = defaultdict(list)
     texts = {}
     for wwid in sorted(several_paths.union(warned_of)):
         lun = without_map.lun(wwid, node)
         if lun.group is not None:
             _, why, step = explain_no_map(lun)
-            texts[wwid] = f"{_NO_MAP if wwid in warned_of else _NO_FAILOVER}. The reason: {why}. {step}"
+            texts[wwid] = f"{_NO_MAP if wwid in warned_of else _NO_FAILOVER}. The reason: {why}", step
         elif wwid not in warned_of:
-            texts[wwid] = _NO_FAILOVER
-    for wwid, text in texts.items():
-        alike[text.replace(wwid, "WWID")].append(wwid)
-    yield from (Note(node, texts[luns[0]] if len(luns) == 1 else text, luns) for text, luns in alike.items())
+            texts[wwid] = _NO_FAILOVER, ""
+    for wwid, (text, step) in texts.items():
+        alike[text.replace(wwid, "WWID"), step.replace(wwid, "WWID")].append(wwid)
+    for shared, luns in alike.items():
+        text, step = texts[luns[0]] if len(luns) == 1 else shared
+        yield Note(node, text, luns, step)
 
 
 def fewer_paths(evidence: AuditEvidence) -> Iterator[Result]:
