@@ -36,7 +36,10 @@ class FoundLunJson(TypedDict):
 
 
 class TaskJson(HintJson):
-    """A task. `operation` is null if the task is invalid. `message` says why the `explained_nodes` are not done."""
+    """A task. `operation` is null if the task is invalid. `message` says why the `explained_nodes` are not done.
+
+    `person` is the user who created it on the node `author`. It is null if that is unknown, as after a cancellation.
+    """
 
     id: str
     operation: str | None
@@ -46,6 +49,7 @@ class TaskJson(HintJson):
     message: str
     explained_nodes: NotRequired[list[str]]
     author: str
+    person: NotRequired[str | None]
     reason: str
     created: str
     nodes: list[TaskNodeJson]

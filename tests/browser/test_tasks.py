@@ -80,6 +80,7 @@ def test_a_rescan_leads_to_adding_the_lun(nodes: list[Node], visit: Any, axe: An
     page.keyboard.press("Enter")
     task = newest_task(page)
     expect_states(task, "done", "done", "done")
+    expect(task.locator(".author")).to_have_text(re.compile(".+@n1"))
     expect(task.locator(f"tr[data-wwid='{NEW}']")).to_contain_text("Fewer paths on n2")
     axe(page, "found LUNs")
     task.get_by_role("link", name="Add 1 LUN to the configuration").click()

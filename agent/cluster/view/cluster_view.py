@@ -44,7 +44,9 @@ from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, CellView
 from store.health.matrix import Freshness
 from store.health.streams import StoredEntry
+from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MemberState
+from store.replica.clocks import Dot
 from store.threads import run_in_own_thread
 
 _MAX_PREPARE_ATTEMPTS = 3
@@ -198,6 +200,10 @@ class ClusterView(ReportedCells):
         """Return the age of a section of the configuration by its author's clock, or infinity if there is no such section."""
         winner = self._engine.replica.registers.winner(key)
         return math.inf if winner is None else time.time() - winner.wall
+
+    def person_of(self, dot: Dot) -> str | None:
+        """Return the user who made an edit, or None if that is not recorded or the history has lost the edit."""
+        return audit_user_of(self._engine.replica.signed(dot))
 
     def excluded_nodes(self) -> frozenset[str]:
         """Return the nodes that do not count in roll-ups: those in maintenance and those that have left."""

@@ -92,6 +92,8 @@ def task_report(view: ClusterView, task_id: str) -> TaskJson:
         entry, merged, view.config.model.enabled_wwids, found_on, is_repeat=_was_retired_before(view, entry), with_paths=with_paths
     )
     report["name"] = (entry.task and shown_name(view, entry.task)) or None
+    is_cancelled = entry.task is not None and entry.task.cancelled  # the entry's edit is then the cancellation
+    report["person"] = None if is_cancelled else view.person_of(entry.dot)
     return report
 
 

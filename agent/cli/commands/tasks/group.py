@@ -15,6 +15,7 @@ from agent.cli.selection import lun_ids, lun_option, node_option, select
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import FormattedValue, TableCell, format_value
 from agent.cli.writes import WriteOptions
+from store.errors import format_author
 
 if TYPE_CHECKING:
     from agent.responses.tasks import TaskCancellationJson, TaskJson, TasksJson
@@ -99,7 +100,7 @@ def _rows(body: "TasksJson") -> list[list[TableCell]]:
             state_cell(entry["state"]),
             f"{sum(node['state'] == 'done' for node in entry['nodes'])}/{len(entry['nodes'])}",
             entry["created"],
-            format_value(entry["author"]),
+            format_value(format_author(entry["author"], entry.get("person"))),
             format_value(entry["reason"]),
         ]
         for entry in body["tasks"]

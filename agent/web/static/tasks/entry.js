@@ -1,6 +1,7 @@
 // One task in the list. When expanded, it shows each node's progress and the result.
 
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
+import { authorLabel } from "../history/labels.js";
 import { formatSize, formatTime, t } from "../strings.js";
 import { command, commandText, commandView, messageText, messageView } from "../widgets/command.js";
 import { taskAccess } from "./access.js";
@@ -49,7 +50,7 @@ export class TaskEntry {
     text(this.title, taskTitle(task));
     text(this.reason, [task.nodes.length > 0 && t("tasks.nodes-done", { done, n: task.nodes.length }), task.reason].filter(Boolean).join(" · "));
     paintState(this.state, task.state);
-    text(this.author, task.author);
+    text(this.author, authorLabel(task));
     text(this.when, task.created ? formatTime(task.created) : "");
     attr(this.when, "datetime", task.created);
     attr(this.opener, "aria-expanded", String(open));
