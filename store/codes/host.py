@@ -221,11 +221,15 @@ RECONFIGURE_FAILED = APPLY_CODES.error(
     "multipathd rejected the new configuration or dropped maps because of it",
     "See `journalctl -u multipathd` and `multipathd show blacklist` for the cause. The previous files were restored",
 )
+RETRY_CHECKER = Step(
+    "To try the same one again, run `pathmesh apply --now` <place:on that node>, "
+    "which interrupts the map's I/O if the array rejects the checker",
+    Role.LOSES_DATA,  # a map that does not queue fails its writes meanwhile
+)
 CHECKER_REJECTED = APPLY_CODES.error(
     "checker-rejected",
     "a new path checker failed all paths and was rolled back, so later changes wait",
-    "Revert the change, or select another checker. To try the same one again, run `pathmesh apply --now` <place:on that node>, "
-    "which interrupts the map's I/O if the array rejects the checker",
+    Advice.of("Revert the change, or select another checker", RETRY_CHECKER),
 )
 APPLY_BEHIND = APPLY_CODES.warning(
     "apply-behind",

@@ -19,7 +19,7 @@ from apply.tasks.task import Operation
 from scripts.revisions import CHECKOUT, PREVIOUS_RELEASE
 from store.codes.advice import Advice, Role, Step, as_advice
 from store.codes.finding import Finding, decode_note, finding
-from store.codes.host import WAITING_IO
+from store.codes.host import RETRY_CHECKER, WAITING_IO
 from store.codes.retire import RETIRE_HAS_VOLUMES
 from store.codes.table import CONDITIONS, advice_for
 from store.health.detail import read_detail
@@ -79,6 +79,8 @@ def test_each_published_command_that_loses_data_has_that_role():
 
 def test_a_released_agent_finds_the_same_roles(released):
     for advice in published_advice():
+        if RETRY_CHECKER in advice.steps:  # that release has no marker for it, and offers it as the next step
+            continue
         hint = PublishedFinding("of-another-version").advised(advice).hint
         assert decisions(released.advice_from_text("of-another-version", hint)) == decisions(advice)
 

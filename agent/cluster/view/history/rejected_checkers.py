@@ -4,6 +4,8 @@ from collections.abc import Mapping
 
 from agent.cluster.view.history.previous_values import DotRanges, KeyHistory, checkpoint_state, dots_of, edit_sort_key
 from apply.config.checker_changes import CHECKER_SECTIONS, changes_checker
+from store.codes.advice import NO_ADVICE, Advice
+from store.codes.host import RETRY_CHECKER
 from store.errors import abbreviate_list
 from store.replica.clocks import short_edit_id
 from store.replica.edits import CHANGE, Edit
@@ -13,10 +15,6 @@ from store.shell import shell_command
 AppliedClock = Mapping[str, int]
 """The edits that a node has applied, as in its report."""
 
-_TRY_AGAIN = (
-    "To try the same checker again, run `pathmesh apply --now` <place:on that node>, which interrupts the map's I/O if the array rejects it"
-)
-
 
 def rolled_back_on(edit: Edit, past: KeyHistory, rejecting: Mapping[str, AppliedClock]) -> list[str]:
     """Return the nodes that have rolled the edit back. `rejecting` comes from `rejecting_nodes`."""
@@ -24,21 +22,23 @@ def rolled_back_on(edit: Edit, past: KeyHistory, rejecting: Mapping[str, Applied
     return nodes if nodes and _changes_checker(edit, past) else []
 
 
-def revert_hint(replica: Replica, applied: AppliedClock) -> str:
-    """Return the step that names the change to undo, or "" if that is unknown or belongs to a trial, which ends otherwise."""
+def revert_hint(replica: Replica, applied: AppliedClock) -> Advice:
+    """Return the advice that names the change to undo, or none if that is unknown or belongs to a trial, which ends otherwise."""
     if replica.hold is not None:
-        return ""
+        return NO_ADVICE
     logged = [signed for signed in map(replica.signed, dots_of(replica.registers.clock)) if signed is not None]
     edits = [signed.edit for signed in logged if _touches_checker_section(signed.edit) and not replica.is_void(signed)]
     past = KeyHistory(edits, DotRanges(signed.dot for signed in logged), checkpoint_state(replica), replica.level_at)
     culprits = [edit for edit in sorted(edits, key=edit_sort_key) if not _is_applied(edit, applied) and _changes_checker(edit, past)]
     if not culprits:
-        return ""
+        return NO_ADVICE
     ids = [short_edit_id(edit.dot) for edit in culprits]
     if len(culprits) == 1 and _can_revert_alone(replica, culprits[0]):
-        return f"Run `{shell_command('pathmesh', 'config', 'revert', ids[0])}`, or select another checker. {_TRY_AGAIN}"
+        return Advice.of(f"Run `{shell_command('pathmesh', 'config', 'revert', ids[0])}`, or select another checker", RETRY_CHECKER)
     changes = f"{'change' if len(ids) == 1 else 'changes'} {abbreviate_list(ids, 4)}"
-    return f"Restore the checker from before {changes}, which `pathmesh config history` shows, or select another one. {_TRY_AGAIN}"
+    return Advice.of(
+        f"Restore the checker from before {changes}, which `pathmesh config history` shows, or select another one", RETRY_CHECKER
+    )
 
 
 def _can_revert_alone(replica: Replica, edit: Edit) -> bool:

@@ -63,6 +63,7 @@ async def test_a_checker_that_fails_all_paths_is_rolled_back(host):
     [error] = outcome.errors
     assert "data" in error.message and "readsector0" in error.message and "later changes wait" in error.message
     assert "Revert" in error.hint and "pathmesh apply --now" in error.hint
+    assert "apply --now" not in error.advice.first_steps().text, "it repeats the outage"
 
 
 async def test_the_maps_that_a_checker_has_failed_are_not_reported_beside_it(host, monkeypatch):

@@ -30,12 +30,13 @@ async def test_the_step_offers_a_revert_only_if_it_is_safe(memory_cluster: Any, 
     replica = node.engine.replica
     await write(node, {"defaults": {"path-checker": "rdac"}})
     applied = reported_clock(replica.registers.clock)
-    assert revert_hint(replica, applied) == ""
+    assert not revert_hint(replica, applied)
     change = short_edit_id(parse_dot(await write(node, changes)))
     if later:
         await write(node, later)
     hint = revert_hint(replica, applied)
-    assert change in hint and ("config revert" in hint) == reverts
+    assert change in hint.text and ("config revert" in hint.text) == reverts
+    assert "apply --now" in hint.text and "apply --now" not in hint.first_steps().text
 
 
 async def test_only_the_unapplied_change_of_the_checker_is_rolled_back(memory_cluster: Any) -> None:
