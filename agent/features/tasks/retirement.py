@@ -87,7 +87,8 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
     silence = {name: "it did not answer" if name in view.config.members else "it has left the cluster" for name in view.node_names()}
     inspections = {name: _inspection(view, name, request.wwid, answers.get(name, reason)) for name, reason in silence.items()}
     inspections = _with_guests_on_their_nodes(inspections)
-    found = {name: refusals(request, inspection) for name, inspection in inspections.items()}
+    works_anywhere = any(item.usable_paths for item in inspections.values())
+    found = {name: refusals(request, inspection, works_anywhere=works_anywhere) for name, inspection in inspections.items()}
     unknown = [name for name, problems in found.items() if any(problem.code == RETIRE_UNKNOWN for problem in problems)]
     task = replace(request, nodes=tuple(inspections), ignored_nodes=tuple(name for name in unknown if name in request.ignored_nodes))
     _check_is_san_lun(view, task, inspections.values())
@@ -101,7 +102,7 @@ def plan_retirement(view: ClusterView, request: Task, answers: Answers, *, dry_r
     if len(task.ignored_nodes) == len(task.nodes):
         hint = _retry_step("To see why, run", task, ())
         problems.append(finding_at(RETIRE_UNKNOWN, "", "all nodes are ignored, so nothing is known about the LUN", hint=hint))
-    if not dead and any(map(may_be_dead, inspections.values())) and not any(item.usable_paths for item in inspections.values()):
+    if not dead and any(map(may_be_dead, inspections.values())) and not works_anywhere:
         problems = [with_dead_hint(task, item) if item.code in (RETIRE_UNKNOWN, "storage-depends") else item for item in problems]
     if is_restored:
         problems = _with_steps_last(problems)

@@ -29,17 +29,17 @@ _MAX_NAMED = 8
 """How many users, volumes or devices one message names."""
 
 
-def refusals(task: Task, inspection: LunInspection) -> list[Finding]:
+def refusals(task: Task, inspection: LunInspection, *, works_anywhere: bool = False) -> list[Finding]:
     """Return the reasons why the inspected node must not retire the LUN. Neither they nor their messages name the node.
 
     `retire-unknown` means that the node's answer is unknown, and comes last. The task's confirmations remove `retire-has-volumes`
     and `retire-maybe-outage`. Nothing overrides the others. `retire-map-restored` advises steps that skip all checks for users, so it
-    is withheld while there is any other reason but the contents.
+    is withheld while there is any other reason but the contents. `--dead` is not offered for a LUN that works on some node.
     """
     problems = [problem(task, code, message) for code, message in _reasons(task, inspection)]
     if task.operation is Operation.RETIRE and inspection.map_restored_by and all(item.code == RETIRE_HAS_VOLUMES for item in problems):
         problems.append(_map_restored(task, inspection))
-    if task.operation is Operation.RETIRE and may_be_dead(inspection):
+    if task.operation is Operation.RETIRE and may_be_dead(inspection) and not works_anywhere:
         return [item if item.code in (RETIRE_BOOT_DISK, RETIRE_UNKNOWN) else with_dead_hint(task, item) for item in problems]
     return problems
 

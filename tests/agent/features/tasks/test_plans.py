@@ -56,6 +56,13 @@ async def test_a_plain_retirement_of_a_dead_lun_leads_to_dead_and_does_not_block
     assert site.retire(free(unmapped=True), dead=True).task.wwid == A
 
 
+async def test_a_refusal_offers_dead_only_if_no_node_has_a_usable_path(site: Site) -> None:
+    used = free(unmapped=True, usable_paths=[], users=["VM 100"])
+    assert "--dead`" in site.refusal(used, first=free(unmapped=True, usable_paths=[]))[0]
+    [refusal] = site.refusal(used, first=free(usable_paths=["sdb"]))
+    assert refusal.startswith("retire-in-use") and "--dead" not in refusal
+
+
 async def test_an_iscsi_storage_of_proxmox_is_no_dependency(site: Site) -> None:
     await site.report(
         "n2", Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {"proxmox:san": {"type": "iscsi", "luns": [A]}}})
