@@ -71,7 +71,9 @@ _HANGS_AND_NOT_WANTED = Advice.of(
     "Restore a path",
     Step("If the array has removed the LUN, run `pathmesh lun retire LUN --dead` (the queued I/O is lost)", Role.LOSES_DATA, retires="LUN"),
     Step(
-        "run `multipathd disablequeueing map MAP` on NODE, stop the processes that use the map, then run `multipath -f MAP`", Role.BY_HAND
+        "To remove the map by hand, which loses the queued I/O, run `multipathd disablequeueing map MAP` on NODE, "
+        "stop the processes that use the map, then run `multipath -f MAP`",
+        Role.LOSES_DATA,
     ),
 )
 """How to remove a map that is no longer wanted but still has queued I/O."""

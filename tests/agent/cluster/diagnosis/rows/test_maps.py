@@ -92,6 +92,8 @@ def test_a_removed_lun_with_queued_io_stays_failed_and_has_a_hint_to_release_it(
     [hangs] = [each for each in row.findings if each.code == "io-hangs"]
     hint = hangs.instructions()
     assert "`multipathd disablequeueing map pool` on n1" in hint and "lost" in hint and "`multipath -f pool`" in hint
+    [discard] = [step for step in hangs.all_steps().steps if "disablequeueing" in step.text]
+    assert discard.role == "loses-data" and "loses" in discard.text
 
 
 @pytest.mark.parametrize("flag", FLAG_CODES.entries)
