@@ -9,6 +9,7 @@ from playwright.sync_api import Browser, Locator, Page, Route, expect
 
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.patience import patient
+from tests.browser.configuration_panel import STALE
 from tests.browser.navigation import open_panel
 
 GROWING, OLD, DEAD, NEW = LUNS = [f"3600140500000000{letter}0000000000000001" for letter in "abcd"]
@@ -73,7 +74,7 @@ def expect_states(task: Locator, *states: str) -> None:
 
 
 def test_a_rescan_leads_to_adding_the_lun(nodes: list[Node], visit: Any, axe: Any) -> None:
-    page = visit(nodes[0], "#/tasks").page
+    page = visit(nodes[0], "#/tasks", allowed=(STALE,)).page  # `lun add` outdates the page's draft
     page.get_by_role("button", name="Scan for new LUNs …").click()
     axe(page, "rescan dialog")
     page.get_by_label("Reason").fill("new volume")
