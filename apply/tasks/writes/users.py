@@ -79,8 +79,8 @@ def check_users(
         raise UnavailableError(message, code=USERS_UNKNOWN, hint="Fix the cause and repeat the command. The writing node cannot be ignored")
     if missing := [node for node in unknown if node not in ignored]:
         reasons = abbreviate_list([f"{node}: {unknown[node]}" for node in missing], _MAX_NAMED)
-        options = " ".join(shell_command("--ignore-node", node) for node in sorted({*missing, *ignored}))
-        retry = f"run `{shell_command(*command)} {options}`" if command else f"repeat the command with `{options}`"
+        options = [word for node in sorted({*missing, *ignored}) for word in ("--ignore-node", node)]
+        retry = f"run `{shell_command(*command, *options)}`" if command else f"repeat the command with `{shell_command(*options)}`"
         hint = f"Fix the cause on these nodes. Alternatively, verify that they do not use the LUN, and {retry}"
         raise UnavailableError(f"cannot verify that no other node uses LUN {lun}: {reasons}", code=USERS_UNKNOWN, hint=hint)
 
