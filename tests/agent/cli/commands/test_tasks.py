@@ -93,6 +93,7 @@ def test_a_retirement_with_an_ignored_node_succeeds_without_advising_to_unmap(ag
     (task,) = agent.tasks()
     assert agent.node.get("/v1/config/wwids")["wwids"] == [] and agent.node.get("/v1/dump?sections=tasks") == {"tasks": [task]}
     assert f"{task['id']}\tretire\t{A}\twaiting\t1/2\t" in agent("task ls -o tsv").stdout
+    assert "@n1" in agent("task ls").stdout and "@n1" not in agent("task ls -o tsv").stdout, "scripts read the node alone"
     assert printed_json(agent(f"task show {task['id'][:4]} --json")) == task and task["reason"] == "sold"
     assert "would be cancelled" in agent(f"task cancel {task['id']} --dry-run").stderr and agent.tasks() == [task]
     assert f"`pathmesh lun add {A}`" in agent(f"task cancel {task['id']}").stderr and agent.tasks()[0]["state"] == "cancelled"
