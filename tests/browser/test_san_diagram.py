@@ -197,7 +197,7 @@ def test_causes_whose_ports_are_up_are_drawn_and_the_graphs_follow_the_selection
     expect(page.locator(".san-canvas .wire[data-state=degraded]")).to_have_count(2 + 1 + 1 + 2)
     expect(page.locator(".san-luns")).to_contain_text("40 LUNs: kein Pfad")
 
-    unknown = "\N{EN DASH}"
+    unknown = "unbekannt"
     expect(page.locator(".graph strong")).to_have_text(["0 byte/s", unknown, unknown, unknown])  # an old value is not the current one
     page.locator(f".san-part[data-part='{slow}'][data-state=degraded]").click()
     expect(page.locator(".graph .muted")).to_have_text(["Spitze 3 MiB/s", "Spitze 250 ms"])
