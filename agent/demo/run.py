@@ -27,9 +27,14 @@ _AGENT_VARIABLES = ("PATHMESH_", "NOTIFY_SOCKET", "RUNTIME_DIRECTORY")
 """The prefixes of the environment variables that are meant for a real agent."""
 _SETTINGS = {"multipath": {"flap_failures": 10}}
 """People fail the same parts again and again in a demo. By default, the third time would leave them flapping for ten minutes."""
+_prctl = ctypes.CDLL(None).prctl
 
-end_with_parent = partial(ctypes.CDLL(None).prctl, _PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
-"""Called in a child, this makes the kernel end it even if the demo is killed (prctl(2))."""
+
+def end_with(parent: int) -> None:
+    """Make the kernel end this child even if its parent is killed (prctl(2)). If that has happened since the fork, end at once."""
+    _prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
+    if os.getppid() != parent:
+        os._exit(1)
 
 
 def invalid_option(setup: str, nodes: int) -> str:
@@ -64,7 +69,7 @@ def prepare_cluster(san: SimulatedSan, program: tuple[str, ...]) -> Cluster:
     """Write the files of all nodes."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith(_AGENT_VARIABLES)}
     environment[DEMO_AGENT_VARIABLE] = "1"
-    launcher = Launcher(program, environment, end_with_parent)
+    launcher = Launcher(program, environment, partial(end_with, os.getpid()))
     nodes = []
     for name in san.node_names:
         listen, join, web = free_ports(3)

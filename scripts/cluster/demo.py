@@ -1,12 +1,14 @@
 """The demo: a loopback cluster with simulated hosts, for exploring or for running the acceptance scenario."""
 
 import argparse
+import os
 import sys
 import time
+from functools import partial
 from pathlib import Path
 
 from agent.demo.directory import demo_directory
-from agent.demo.run import announce, end_with_parent, invalid_option, run_demo, until_interrupted
+from agent.demo.run import announce, end_with, invalid_option, run_demo, until_interrupted
 from agent.demo.setups.catalogue import SETUPS
 from agent.demo.stop_signals import is_stop_requested, record_stop_signals
 from scripts.cluster.nodes import PATHMESH, Cluster, running
@@ -48,7 +50,7 @@ def main() -> int:
             else:
                 cluster = Cluster(directory, args.nodes, relayed=args.check, web=not args.check)
                 for node in cluster.nodes:
-                    node.launcher = node.launcher._replace(before_exec=end_with_parent)
+                    node.launcher = node.launcher._replace(before_exec=partial(end_with, os.getpid()))
                 write_sample_luns(cluster, guests=args.guests)
                 (run_acceptance if args.check else run_sample)(cluster)
     except (AssertionError, OSError, PathmeshError) as error:

@@ -1,10 +1,12 @@
 """The demo stays within its directory, and leaves no process behind."""
 
+import fcntl
 import os
 import signal
 import subprocess
 import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -15,8 +17,8 @@ from agent.base.settings.file import load_settings
 from agent.base.settings.schema import effective_settings
 from agent.base.settings.value_types import is_loopback
 from agent.demo.changes import REFRESH_SECONDS
-from agent.demo.directory import demo_directory
-from agent.demo.run import prepare_cluster
+from agent.demo.directory import CLAIM_FILE, demo_directory
+from agent.demo.run import end_with, prepare_cluster
 from agent.demo.san import SimulatedSan
 from agent.host.access import HostAccess
 from agent.host.new_polls import CONFIRM_SECONDS
@@ -88,6 +90,11 @@ def test_a_refresh_that_timed_out_does_not_count():
     assert REFRESH_SECONDS <= CONFIRM_SECONDS
 
 
+@pytest.mark.parametrize(("parent", "output"), [(os.getpid, b"started\n"), (os.getppid, b"")])
+def test_a_child_starts_only_while_its_demo_is_its_parent(parent, output):
+    assert subprocess.run(["echo", "started"], capture_output=True, preexec_fn=partial(end_with, parent())).stdout == output
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "number"), [(DEMO, signal.SIGINT), (DEMO, signal.SIGHUP), (DEMO, signal.SIGKILL), (DEMO_OF_A_CLONE, signal.SIGKILL)]
@@ -107,5 +114,8 @@ def test_a_signal_during_the_start_leaves_no_process(directory, command, number)
     wait_for("the host has ended", lambda: not is_running(host))
     if number != signal.SIGKILL:
         assert (demo.returncode, list(directory.iterdir())) == (0, [])
+    else:
+        with (directory / "d" / CLAIM_FILE).open() as claim:
+            fcntl.flock(claim, fcntl.LOCK_SH)  # A child that the demo has just forked shares its lock until it ends.
     with demo_directory(directory / "d", 1, keep=False) as reused:
         assert not list((reused / "n1").iterdir())
