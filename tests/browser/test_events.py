@@ -91,9 +91,11 @@ def test_the_events_of_a_node_and_of_a_lun_are_those_of_the_command(calm: Any, v
         for kind in ("cause-began", "cause-ended"):
             cursor = next(event["cursor"] for event in logged(filters) if event["kind"] == kind)
             expect(page.locator(f".event[data-cursor='{cursor}']")).to_be_visible()
-    page.get_by_label("Node", exact=True).select_option("n3")
-    expect(page.locator(".events .panel-head")).not_to_contain_text("earching")
-    expect(page.locator(f".event[data-cursor='{cursor}']")).to_have_count(0)
+        # Each real node may share a recent incident with this outage, and would then show it too.
+        page.goto(f"{page.url.partition('?')[0]}?node=elsewhere")
+        expect(page.get_by_label("Node", exact=True)).to_have_value("elsewhere")
+        expect(page.locator(".events .panel-head")).not_to_contain_text("earching")
+        expect(page.locator(f".event[data-cursor='{cursor}']")).to_have_count(0)
 
 
 def test_a_planned_outage_is_marked(cluster: Any, visit: Any) -> None:
