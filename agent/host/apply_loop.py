@@ -415,6 +415,7 @@ class ApplyLoop:
         before = self._state.outcome
         self._state.outcome = outcome
         if outcome.changed:
+            self._state.poll.set()  # first, so that one report has both the outcome and the facts that it outdates
             self._on_host_changed()
         if before is None or (before.state, before.desired) != (outcome.state, outcome.desired):
             log.info("apply", state=outcome.state.value, errors=[e.code for e in outcome.errors], desired=outcome.desired[:12])

@@ -3,7 +3,7 @@
 The apply loop waits for the first health poll, because rendering depends on the installed tools. An apply that changes the
 host is followed immediately by a poll. The poll loop wakes the apply loop when multipathd starts or stops.
 
-Each part receives the parts that were built before it. Six cycles remain, in which a part calls a later one through a method of `Host`:
+Each part receives the parts that were built before it. Seven cycles remain, in which a part calls a later one through a method of `Host`:
 
     caller        later part    method              why that part is built later
     host access   poll loop     _report_other_disk  it reads the host through the access
@@ -11,6 +11,7 @@ Each part receives the parts that were built before it. Six cycles remain, in wh
     storage loop  apply loop    _desired_config     it reports to the poll loop, which publishes the storages' cells
     collector     poll loop     _poll_context       it runs the collector
     slow readers  poll loop     _report_reasons     it publishes the readers' cells
+    slow readers  poll loop     _report_facts       likewise
     slow readers  task loop     _retiring           it waits for the poll loop, which publishes the readers' cells
 
 No constructor may call these methods.
@@ -240,7 +241,7 @@ class Host:
             self._view,
             self._storage_loop,
             checks=self._checks,
-            subjects=subject_readers((*sources, CONNECTIONS, MAP_NAMES), audit_host, self._state.poll.set),
+            subjects=subject_readers((*sources, CONNECTIONS, MAP_NAMES), audit_host, self._report_facts),
             reasons=ReasonReader(audit_host, self._retiring, self._report_reasons),
             storage_readers=self._storage_readers,
         )
@@ -343,6 +344,9 @@ class Host:
 
     def _report_reasons(self, cells: list[Cell]) -> None:
         self._poll_loop.report_reasons(cells)
+
+    def _report_facts(self) -> None:
+        self._poll_loop.report_facts(self._readers.fact_cells())
 
     async def _retiring(self) -> set[str]:
         """Return the LUNs whose retirement has begun on this host. Raises PathmeshError."""

@@ -83,11 +83,15 @@ class SlowReaders:
                 subject.on_applied()
                 self.runner.wake(subject.job)
 
+    def fact_cells(self) -> list[Cell]:
+        """Return the cell of each subject of the audit."""
+        return [subject.cell for subject in self._subjects]
+
     def add_cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a poll, extended with all storage information and the reasons of down paths."""
         if self._reasons.follow(maps):
             self.runner.wake(self._reasons.job)
         cells = [*self._storage_loop.cells(maps), *self._storage_readers.direct_disk_cells()]
-        cells += [subject.cell for subject in self._subjects]
+        cells += self.fact_cells()
         cells += self._reasons.cells()
         return self._storage_readers.with_proxmox_cells(cells)

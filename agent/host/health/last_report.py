@@ -14,13 +14,13 @@ from apply.cells.map_reports import MapWriter
 from apply.cells.namespace_pages import with_pages
 from apply.cells.path_reasons import PATH_REASONS_CELL
 from apply.health.maps.inputs import same_for_health
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell, changed_by_identity
+from store.health.cells import AUDIT_FACTS, MULTIPATH_APPLY, MULTIPATH_MAP, Cell, changed_by_identity
 
 
 class _Report(NamedTuple):
-    """The cells of a report, and the configuration for which they are valid."""
+    """The cells of a report, and the configuration for which they are valid. That is None if it has changed during the poll."""
 
-    config: ConfigView
+    config: ConfigView | None
     cells: list[Cell]
 
 
@@ -33,7 +33,7 @@ class LastReport:
         self._publisher = publisher
         self._polled: Sequence[Cell] = ()
         self._amendable: _Report | None = None
-        """None during a poll, and if the configuration has changed during the last one."""
+        """None before the first report, and during a poll."""
 
     def begin_poll(self) -> None:
         """Accept no amendment until the next report."""
@@ -42,7 +42,7 @@ class LastReport:
     def publish(self, config: ConfigView, cells: list[Cell], wall: float) -> None:
         """Publish the cells of the poll that began at `wall` with `config`."""
         self._send(self._stamp_changed(cells, wall))
-        self._amendable = _Report(config, cells) if config is self._view.host_config else None
+        self._amendable = _Report(config if config is self._view.host_config else None, cells)
 
     def amend_outcome(self, config: ConfigView, outcome: ApplyOutcome) -> bool:
         """Publish the report with the outcome of applying `config`. Return False if that needs a new poll instead."""
@@ -51,7 +51,7 @@ class LastReport:
         before, cells = self._amendable
         if MULTIPATH_MAP in [cell.kind for cell in cells if cell.state == "pending"]:
             return False  # the map may be pending due to the old outcome
-        has_same_health = same_for_health(before.model, config.model) and before.expected == config.expected
+        has_same_health = before is not None and same_for_health(before.model, config.model) and before.expected == config.expected
         if not has_same_health:
             return False
         outcome_cell = apply_cell(outcome, time.time())
@@ -67,7 +67,15 @@ class LastReport:
         other_cells = [cell for cell in cells if cell.key != PATH_REASONS_CELL]
         self._amend(config, [*other_cells, *reasons])
 
-    def _amend(self, config: ConfigView, cells: list[Cell]) -> None:
+    def amend_facts(self, facts: Sequence[Cell]) -> None:
+        """Publish the report with the present cells of all subjects of the audit, if it can be amended."""
+        if self._amendable is None:
+            return
+        config, cells = self._amendable
+        other_cells = [cell for cell in cells if cell.kind != AUDIT_FACTS]
+        self._amend(config, [*other_cells, *facts])
+
+    def _amend(self, config: ConfigView | None, cells: list[Cell]) -> None:
         self._amendable = _Report(config, cells)
         self._send(cells)
 

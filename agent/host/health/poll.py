@@ -157,6 +157,11 @@ class PollLoop:
         """Publish new reasons for the down paths of the last poll, without another poll. A poll in progress takes them itself."""
         self._last_report.amend_reasons(reasons)
 
+    def report_facts(self, facts: Sequence[Cell]) -> None:
+        """Publish new facts of the audit without another poll. A poll that is due or in progress takes them itself."""
+        if not self._state.poll.is_set():  # the rate limit of pushes would delay that poll's report
+            self._last_report.amend_facts(facts)
+
     @property
     def backports(self) -> BackportProbe:
         """The probe for the keywords that were back-ported to this host's multipathd."""

@@ -6,7 +6,8 @@ for that reading: cancelling it would leave its thread running, and each retry w
 Exceptions are logged with their type and place, but without their text, which may quote a password from storage.cfg.
 
 The jobs read the audit's facts, the periodic checks, the disks that are used without a map, the reasons of down paths, and the files of
-Proxmox VE. Each has its own interval. The job's owner keeps the result, and the next health poll publishes it.
+Proxmox VE. Each has its own interval. The job's owner keeps the result, and the next health poll publishes it. New facts
+of the audit and new reasons need no poll: they amend the last report (`agent.host.health.last_report`).
 
 A requested poll, such as that of `ok-to-stop`, waits for a new reading of each job with `on_request`. If that reading fails, the request
 gets no answer. The audit's jobs instead report a failure or a timeout in their cells.

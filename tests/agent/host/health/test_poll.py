@@ -17,6 +17,8 @@ from agent.host.health import poll as poll_loop
 from agent.host.health.grace_periods import BOOT_GRACE_SECONDS
 from agent.host.shared_state import HostState
 from apply.cells.apply_outcome import APPLY_ID, ApplyOutcome, ApplyState
+from apply.cells.audit.facts import facts_cell, read_facts
+from apply.cells.audit.peers import PeerFacts
 from apply.cells.node_facts import NodeFacts
 from apply.health.collect import BASELINES
 from apply.health.holddown import GOOD_POLLS
@@ -27,7 +29,7 @@ from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from scripts.memory_records import MemoryRecords
 from store.document import WWID_PREFIX
 from store.errors import UnavailableError
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
+from store.health.cells import AUDIT_FACTS, MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
 from store.health.matrix import Freshness
 from store.replica.auth.members import MemberState, member_value
 from tests.support.stand_ins import make_poll_loop
@@ -439,6 +441,59 @@ async def test_an_edit_that_does_not_affect_health_is_reported_without_a_poll(
     watched.loop.report_outcome(node.view.config)
     assert state.poll.is_set() is polls and watched.cell() == before
     assert polls or node.view.cell("n1", MULTIPATH_APPLY, APPLY_ID).state == "pending"
+
+
+async def polled_with_facts(memory_cluster: Any, tmp_path: Path) -> tuple[PolledNode, list[Cell]]:
+    """Return a node after its first poll, and the list from which its polls take the audit's cells."""
+    cluster = memory_cluster("n1")
+    await configure(cluster)
+    watched = PolledNode(cluster["n1"], tmp_path)
+    facts = [facts_cell("peers", None, "first", time.time())]
+    watched.loop._grace._add_storage_cells = lambda cells: [*cells, *facts]
+    await watched.poll()
+    return watched, facts
+
+
+def reported_error(watched: PolledNode) -> str:
+    return read_facts(watched.node.view.cell("n1", AUDIT_FACTS, "peers"), PeerFacts).error
+
+
+async def test_new_facts_of_the_audit_are_reported_without_a_poll(memory_cluster: Any, tmp_path: Path) -> None:
+    watched, _ = await polled_with_facts(memory_cluster, tmp_path)
+    before = watched.cell()
+    watched.loop.report_facts([facts_cell("peers", None, "second", time.time())])
+    assert reported_error(watched) == "second"
+    assert not watched.loop._state.poll.is_set()
+    assert watched.cell() == before
+
+
+async def test_a_poll_that_is_due_reports_the_new_facts_itself(memory_cluster: Any, tmp_path: Path) -> None:
+    watched, facts = await polled_with_facts(memory_cluster, tmp_path)
+    watched.loop._state.poll.set()
+    facts[:] = [facts_cell("peers", None, "second", time.time())]
+    watched.loop.report_facts(facts)
+    assert reported_error(watched) == "first"
+    await watched.poll()
+    assert reported_error(watched) == "second"
+
+
+async def test_after_an_edit_during_a_poll_only_the_outcome_needs_another_poll(memory_cluster: Any, tmp_path: Path) -> None:
+    watched, _ = await polled_with_facts(memory_cluster, tmp_path)
+    ask = watched.daemon.ask
+
+    async def edit_and_ask(command: str) -> str:
+        if command == "show maps json":
+            await watched.node.writer.record({KEY: {"nodes": "n1", "comment": "edited"}})
+        return await ask(command)
+
+    watched.daemon.ask = edit_and_ask
+    await watched.poll()
+    watched.loop.report_facts([facts_cell("peers", None, "second", time.time())])
+    assert reported_error(watched) == "second"
+    state = watched.loop._state
+    state.outcome = ApplyOutcome(ApplyState.PENDING, "new")
+    watched.loop.report_outcome(watched.node.view.config)
+    assert state.poll.is_set()
 
 
 async def test_a_changed_report_of_an_idle_map_has_the_current_time(memory_cluster: Any, tmp_path: Path) -> None:
