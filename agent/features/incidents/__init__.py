@@ -1,7 +1,8 @@
 """The record of past outages, as this node saw them.
 
 `faults` reads the current diagnosis, `tracker` follows the faults over time, `recorder` saves the result in the `archive`, and `query`
-answers questions about it. The figures for a `selection` of guests, LUNs or nodes come from each incident's `spans`.
+answers questions about it. The figures for a `selection` of guests, LUNs or nodes come from each incident's `spans`, and
+`totals` adds them up.
 
 These rules decide what counts as one incident, in addition to the table of states in `tracker`:
 

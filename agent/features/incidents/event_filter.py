@@ -3,7 +3,7 @@
 An event names neither its guests, nor the LUNs and nodes of a cause. These come from the incidents that were open at its time.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -12,6 +12,7 @@ import msgspec
 from agent.cluster.events.log import LoggedEvent
 from agent.cluster.san.ports import path_ends
 from agent.features.incidents.guests import guest_disks
+from agent.features.incidents.list_lookups import ListLookups
 from agent.features.incidents.model import GuestDisk, Incident
 from agent.features.incidents.query import Query, scan
 from agent.features.incidents.recorder import IncidentRecorder
@@ -77,6 +78,7 @@ class EventFilter:
         self._recorder, self.query = recorder, query
         self._filters = query.filters(recorder.view)
         self._windows: list[_Window] = []
+        self._lookups = ListLookups()
         self._present_disks: list[GuestDisk] = []
         self._lun_since = 0.0
         """When the wanted LUN appeared, if the events show that."""
@@ -157,14 +159,14 @@ class EventFilter:
 
     def _add(self, incident: Incident) -> None:
         wanted = self._filters.get("lun")
-        luns = [wwid.lower() for wwid, name in incident.luns.items() if name.lower() in wanted] if wanted else []
+        luns = [wwid.lower() for wwid in self._lookups.luns_called(wanted, incident.luns)] if wanted else []
         self._windows.append(
             _Window(incident.start - LEAD_SECONDS, incident.end + TRAIL_SECONDS, incident.parts, luns, self._wanted(incident.guests))
         )
 
-    def _wanted(self, disks: Iterable[GuestDisk]) -> list[GuestDisk]:
+    def _wanted(self, disks: Collection[GuestDisk]) -> list[GuestDisk]:
         wanted = self._filters.get("guest")
-        return [disk for disk in disks if disk.id in wanted or disk.name.lower() in wanted] if wanted else []
+        return list(self._lookups.disks_of(wanted, disks)) if wanted else []
 
 
 def _lun_events(events: Iterable[LoggedEvent]) -> list[tuple[float, _LunFields]]:

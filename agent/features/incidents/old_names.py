@@ -2,6 +2,7 @@
 
 import re
 from collections import Counter
+from collections.abc import Mapping
 
 from msgspec.structs import replace
 
@@ -11,9 +12,13 @@ from agent.features.incidents.model import Incident, Step
 _WORD = re.compile(r"[\w-]+")
 
 
-def without_misleading_names(incident: Incident, names: DisplayNames) -> Incident:
+def misleading_names(names: DisplayNames, luns: Mapping[str, str]) -> dict[str, str]:
+    """Return those of an incident's names, by WWID, that now mean another LUN."""
+    return {wwid: name for wwid, name in luns.items() if names.is_misleading(name, wwid)}
+
+
+def without_misleading_names(incident: Incident, misleading: Mapping[str, str]) -> Incident:
     """Return the incident for display, with the WWID in place of each such name."""
-    misleading = {wwid: name for wwid, name in incident.luns.items() if names.is_misleading(name, wwid)}
     if not misleading:
         return incident
     # Older versions have recorded one name for several LUNs. Their steps do not say which LUN they mean.

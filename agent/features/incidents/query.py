@@ -8,6 +8,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -20,15 +21,18 @@ from agent.cluster.view.queries.guests import running_guests
 from agent.cluster.view.queries.lun_names import resolve_lun
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.incidents.change_words import read_change
+from agent.features.incidents.list_lookups import ListLookups, cache_last_long_list
 from agent.features.incidents.model import ANY, Filters, GapReason, Incident, Unobserved
-from agent.features.incidents.old_names import without_misleading_names
+from agent.features.incidents.old_names import misleading_names, without_misleading_names
 from agent.features.incidents.part_terms import lasting_terms
 from agent.features.incidents.recorder import IncidentRecorder
-from agent.features.incidents.report import Lines, Totals, detail_json
+from agent.features.incidents.report import Lines, detail_json
 from agent.features.incidents.selection import Figures, Selection
+from agent.features.incidents.totals import Totals
 from agent.features.incidents.unobserved import gaps_of_older_version, unobserved_json
 from agent.responses.incidents import IncidentDetailJson, IncidentJson, IncidentRangeJson, IncidentsJson, IncidentSummaryJson
 from store.errors import UnavailableError, UsageError, quote_for_message
+from store.threads import run_in_worker
 
 _GUEST_KIND = re.compile(r"\A(?:vm|ct|guest) +", re.IGNORECASE)
 
@@ -105,7 +109,7 @@ async def summarize_incidents(recorder: IncidentRecorder, query: Query) -> Incid
     """Return the totals of all matching incidents."""
     totals = Totals(query.since, query.until)
     _, period = await scan(recorder, query, _selecting(query, recorder.view, totals.add))
-    rows = totals.json()
+    rows = await run_in_worker(totals.json)
     if not rows:
         period["unknown_filters"] = list(query.unknown_filters(recorder.view))
     subjects, guests = [row for row in rows if row["kind"] != "guest"], [row for row in rows if row["kind"] == "guest"]
@@ -121,7 +125,8 @@ async def show_incident(recorder: IncidentRecorder, incident_id: str) -> Inciden
     if incident is None:
         hint = "Run `pathmesh incidents` to list the IDs. Each node has its own"
         raise UsageError(f"this node has no incident {quote_for_message(incident_id)}", code="not-found", hint=hint)
-    detail = detail_json(without_misleading_names(incident, display_names(recorder.view)), recorder.view.own_name)
+    misleading = misleading_names(display_names(recorder.view), incident.luns)
+    detail = detail_json(without_misleading_names(incident, misleading), recorder.view.own_name)
     if changes := [step for step in detail["before"] if step["kind"] == "change"]:
         san, names = await recorder.view.prepare_san(), display_names(recorder.view)
         for step in changes:
@@ -172,10 +177,12 @@ async def scan(
 
 def _selecting(query: Query, view: ClusterView, visit: Callable[[Selection, Figures], None]) -> Callable[[Incident], None]:
     """Return a visitor of incidents that passes on those that harmed the selection within the range."""
-    filters, names = query.filters(view), display_names(view)
+    filters = query.filters(view)
+    misleading = cache_last_long_list(partial(misleading_names, display_names(view)))
+    lookups = ListLookups()
 
     def select(incident: Incident) -> None:
-        selection = Selection(without_misleading_names(incident, names), filters)
+        selection = Selection(without_misleading_names(incident, misleading(incident.luns)), filters, lookups)
         figures = selection.figures()
         if figures is not None and figures.overlaps(query.since, query.until):
             visit(selection, figures)

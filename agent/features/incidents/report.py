@@ -1,22 +1,19 @@
-"""The JSON forms of incidents and of their totals. This module does no I/O."""
+"""The JSON forms of incidents. This module does no I/O."""
 
-from collections import defaultdict
-from collections.abc import Iterable
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable
 
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.incidents.follow_up import follow_up
-from agent.features.incidents.model import ACCESS, SILENT, UNREACHABLE, Filters, GuestDisk, Incident, Level, Step, StoppedIo
-from agent.features.incidents.part_terms import term_of_subject
+from agent.features.incidents.list_lookups import cache_last_long_list, disk_of_each_guest
+from agent.features.incidents.model import UNREACHABLE, Filters, GuestDisk, Incident, Level, Step, StoppedIo
 from agent.features.incidents.selection import Figures, Selection
-from agent.features.incidents.spans import Interval, length
+from agent.features.incidents.spans import length
 from agent.responses.cells import GuestJson
 from agent.responses.incidents import (
     IncidentDetailJson,
     IncidentJson,
     IncidentStepJson,
     IncidentSubjectJson,
-    IncidentTotalJson,
     StoppedIoJson,
 )
 from store.limits import limit
@@ -37,7 +34,7 @@ def subject_of(incident: Incident) -> IncidentSubjectJson:
     return {"kind": headline.kind, "id": ids[0], "name": f"{noun} {incident.luns.get(ids[0], ids[0])}"}
 
 
-def _whole_seconds(seconds: float) -> int:
+def whole_seconds(seconds: float) -> int:
     """Round a duration. Only no time at all gives 0."""
     return max(1, round(seconds)) if seconds > 0 else 0
 
@@ -50,32 +47,22 @@ def _what(incident: Incident, subject: str, failures: int) -> str:
     return f"{subject}: {headline.condition}" + (f" ({failures} times)" if repeated else "")
 
 
-class _GuestOrder:
-    """The distinct guests of an incident, the `wanted` ones first. The last result is cached, because incidents share their lists."""
-
-    def __init__(self, wanted: frozenset[str] = frozenset()) -> None:
-        self._wanted = wanted
-        self._disks: set[GuestDisk] = set()
-        self._guests: list[GuestDisk] = []
-
-    def of(self, incident: Incident) -> list[GuestDisk]:
-        if incident.guests is not self._disks:
-            self._disks = incident.guests
-            guests = {disk.key: disk for disk in sorted(self._disks, key=lambda disk: disk.name)}.values()
-            self._guests = sorted(guests, key=lambda disk: (self._wanted.isdisjoint((disk.id, disk.name.lower())), len(disk.id), disk.id))
-        return self._guests
-
-
 class Lines:
     """The builder of the short forms of incidents that have passed these filters."""
 
     def __init__(self, filters: Filters) -> None:
-        self._guests = _GuestOrder(filters.get("guest", frozenset()))
+        self._wanted = filters.get("guest", frozenset())
+        self._guests = cache_last_long_list(self._in_order)
+
+    def _in_order(self, disks: Collection[GuestDisk]) -> list[GuestDisk]:
+        """Return the distinct guests, the wanted ones first."""
+        guests = disk_of_each_guest(disks).values()
+        return sorted(guests, key=lambda disk: (self._wanted.isdisjoint((disk.id, disk.name.lower())), len(disk.id), disk.id))
 
     def json(self, selection: Selection, figures: Figures, max_guests: int = _LISTED_GUESTS) -> IncidentJson:
         """Return the short form."""
         incident = selection.incident
-        subject, guests = subject_of(incident), self._guests.of(incident)
+        subject, guests = subject_of(incident), self._guests(incident.guests)
         severity = "error" if figures.is_error else "warning"
         listed: list[GuestJson] = [
             {"type": guest.type, "id": int(guest.id) if guest.id else None, "name": guest.name or None} for guest in guests[:max_guests]
@@ -90,7 +77,7 @@ class Lines:
             "end": None if figures.is_open else format_timestamp(figures.end),
             "seconds": round(figures.end - figures.start),
             "down_seconds": round(length(figures.down)),
-            "stopped_seconds": None if figures.stopped is None else _whole_seconds(length(figures.stopped)),
+            "stopped_seconds": None if figures.stopped is None else whole_seconds(length(figures.stopped)),
             "failures": figures.failures,
             "planned": incident.planned,
             "partly_observed": figures.partly_observed,
@@ -121,8 +108,8 @@ def detail_json(incident: Incident, node: str) -> IncidentDetailJson:
             "lun": lun,
             "name": incident.luns.get(lun, lun),
             "nodes": sorted(name for name, luns in incident.stopped_on.items() if lun in luns),
-            "queued_seconds": _whole_seconds(times.queued),
-            "failed_seconds": _whole_seconds(times.failed),
+            "queued_seconds": whole_seconds(times.queued),
+            "failed_seconds": whole_seconds(times.failed),
         }
 
     stopped = sorted(incident.stopped.items(), key=lambda item: (-item[1].failed, -item[1].queued, item[0]))[: limit("incident_names")]
@@ -145,89 +132,3 @@ def detail_json(incident: Incident, node: str) -> IncidentDetailJson:
         "omitted_stopped_io": len(incident.stopped) - len(stopped),
         "follow_up": follow_up(incident),
     }
-
-
-@dataclass(slots=True)
-class _Total:
-    name: str = ""
-    incidents: int = 0
-    planned: int = 0
-    failures: int = 0
-    open: list[Interval] = field(default_factory=list)
-    down: list[Interval] = field(default_factory=list)
-    stopped: list[Interval] = field(default_factory=list)
-    lacks_stopped: bool = False
-    partly_observed: bool = False
-    estimated: bool = False
-
-
-class Totals:
-    """The totals of each subject and guest within a range. Time in which incidents overlap counts once."""
-
-    def __init__(self, since: float, until: float) -> None:
-        self.incomplete_guests = 0
-        self._since, self._until = since, until
-        self._totals: defaultdict[tuple[str, str], _Total] = defaultdict(_Total)
-        self._ids_by_term: dict[str, str] = {}
-
-    def add(self, selection: Selection, figures: Figures) -> None:
-        """Count an incident. Subjects keep the name of the incident that is added last."""
-        incident = selection.incident
-        subject, family = subject_of(incident), incident.headline.family
-        self._follow_rename(term_of_subject(incident), subject)
-        is_old = incident.spans is None
-        figures = figures._replace(estimated=True) if is_old else figures._replace(down=selection.subject_down())
-        self._count(subject["kind"], subject["id"], subject["name"], incident, figures, is_outage=family in (ACCESS, SILENT))
-        if incident.headline.is_unreachable:
-            return
-        self.incomplete_guests += not incident.guests_complete
-        for guest, own in selection.by_guest():
-            if own.overlaps(self._since, self._until):
-                self._count("guest", guest.key, guest.name, incident, own, is_outage=family == ACCESS)
-
-    def _follow_rename(self, term: str, subject: IncidentSubjectJson) -> None:
-        """Move the total of a part to its new ID, unless that has a total already."""
-        if not term:
-            return
-        former = (subject["kind"], self._ids_by_term.get(term, ""))
-        self._ids_by_term[term] = subject["id"]
-        if former in self._totals and (subject["kind"], subject["id"]) not in self._totals:
-            self._totals[subject["kind"], subject["id"]] = self._totals.pop(former)
-
-    def _count(self, kind: str, key: str, name: str, incident: Incident, figures: Figures, *, is_outage: bool) -> None:
-        """Add to one total. Unless the incident is an outage, such as that of a path, only stopped I/O is down time."""
-        total = self._totals[kind, key]
-        total.name = name
-        total.incidents += 1
-        total.planned += incident.planned
-        total.failures += figures.failures
-        total.open.append((figures.start, figures.end))
-        total.down += figures.down if is_outage or figures.stopped is None else figures.stopped
-        total.stopped += figures.stopped or ()
-        total.lacks_stopped |= figures.stopped is None
-        total.partly_observed |= figures.partly_observed
-        total.estimated |= figures.estimated
-
-    def json(self) -> list[IncidentTotalJson]:
-        """Return the totals, most incidents first."""
-        rows: list[IncidentTotalJson] = [
-            {
-                "kind": kind,
-                "id": key,
-                "name": total.name,
-                "incidents": total.incidents,
-                "planned": total.planned,
-                "failures": total.failures,
-                "seconds": self._seconds(total.open),
-                "down_seconds": self._seconds(total.down),
-                "stopped_seconds": None if total.lacks_stopped else self._seconds(total.stopped),
-                "partly_observed": total.partly_observed,
-                "estimated": total.estimated,
-            }
-            for (kind, key), total in self._totals.items()
-        ]
-        return sorted(rows, key=lambda row: (-row["incidents"], -row["failures"], -row["down_seconds"], row["id"]))
-
-    def _seconds(self, intervals: Iterable[Interval]) -> int:
-        clipped = ((max(start, self._since), min(end, self._until)) for start, end in intervals)
-        return _whole_seconds(length((start, end) for start, end in clipped if start < end))

@@ -1,12 +1,14 @@
 """The harm that an incident did to a selection of guests, LUNs and nodes. This module does no I/O."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import cached_property
 from typing import NamedTuple
 
+from agent.features.incidents.list_lookups import ListLookups
 from agent.features.incidents.model import Filters, GuestDisk, Incident, Level, fewest
-from agent.features.incidents.spans import Interval, Span, mask_of, positions, times
+from agent.features.incidents.spans import Interval, Span, mask_of, times
+from store.grouping import group_by
 
 
 class Figures(NamedTuple):
@@ -31,8 +33,9 @@ class Figures(NamedTuple):
 class Selection:
     """The spans of an incident that pass the filters. A filter that matches only because a list is incomplete selects everything."""
 
-    def __init__(self, incident: Incident, filters: Filters) -> None:
+    def __init__(self, incident: Incident, filters: Filters, lookups: ListLookups | None = None) -> None:
         self.incident = incident
+        self._lookups = lookups or ListLookups()
         self.is_uncertain = False
         self._is_narrowed = not filters.keys().isdisjoint(("guest", "lun", "node"))
         self._nodes, self._luns, self._guests = filters.get("node"), self._certain(filters, "lun"), self._certain(filters, "guest")
@@ -64,19 +67,23 @@ class Selection:
         """Return the time in which the subject itself was down. The incident must have spans."""
         return self._absolute([span for span in self._spans if span.of_subject])
 
-    def by_guest(self) -> Iterator[tuple[GuestDisk, Figures]]:
-        """Yield one disk and the figures of each selected guest."""
-        guests = {disk.key: disk for disk in sorted(self._disks(), key=lambda disk: disk.name)}
+    def guests(self) -> dict[str, GuestDisk]:
+        """Return one disk of each selected guest, by its key."""
+        return self._lookups.guests(self._disks())
+
+    def by_guests(self) -> Iterator[tuple[Collection[str], Figures]]:
+        """Yield the keys of selected guests that have the same figures, and these figures."""
+        guests = self.guests()
         if self.incident.spans is None:
-            figures = self._without_spans(estimated=True)
-            yield from ((disk, figures) for disk in guests.values())
+            yield guests, self._without_spans(estimated=True)
             return
-        spans = defaultdict(list)
-        for span in self._spans:
+        spans_of_guest: defaultdict[str, int] = defaultdict(int)
+        for position, span in enumerate(self._spans):
+            bit = 1 << position
             for key in span.guests:
-                spans[key].append(span)
-        for key in guests.keys() & spans.keys():
-            yield guests[key], self._of_spans(spans[key])
+                spans_of_guest[key] |= bit
+        for mask, keys in group_by(spans_of_guest.keys() & guests.keys(), spans_of_guest.__getitem__).items():
+            yield keys, self._of_spans([span for position, span in enumerate(self._spans) if mask >> position & 1])
 
     def _certain(self, filters: Filters, field: str) -> frozenset[str] | None:
         terms = filters.get(field)
@@ -92,17 +99,19 @@ class Selection:
     def _has_lun(self, lun: str) -> bool:
         return self._luns is None or lun.lower() in self._luns or self.incident.luns.get(lun, "").lower() in self._luns
 
-    def _disks(self) -> Iterator[GuestDisk]:
-        for disk in self.incident.guests:
-            is_wanted = self._guests is None or disk.id in self._guests or disk.name.lower() in self._guests
-            if is_wanted and self._has_node(disk.node) and self._has_lun(disk.lun):
-                yield disk
+    def _disks(self) -> Collection[GuestDisk]:
+        disks = self.incident.guests
+        if self._guests is not None:
+            disks = self._lookups.disks_of(self._guests, disks)
+        if self._nodes is None and self._luns is None:
+            return disks
+        return [disk for disk in disks if self._has_node(disk.node) and self._has_lun(disk.lun)]
 
     def _matching_spans(self) -> Iterator[Span]:
         if not self.incident.spans:
             return
-        bits = positions(self.incident.luns)
-        luns = mask_of(filter(self._has_lun, bits), bits) if self._luns else None
+        bits = self._lookups.bits(self.incident.luns)
+        luns = mask_of(self._lookups.luns_called(self._luns, self.incident.luns), bits) if self._luns else None
         disks = [(disk, mask_of([disk.lun], bits)) for disk in self._disks()] if self._guests else None
         for span in self.incident.spans:
             if not self._has_node(span.node) or (luns is not None and not luns & span.mask):

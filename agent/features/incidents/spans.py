@@ -4,6 +4,7 @@ A span is a stored format: append fields only, with defaults. Its LUNs are a bit
 thousands of LUNs each.
 """
 
+import math
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 
@@ -80,7 +81,13 @@ def union(intervals: Iterable[Interval]) -> list[Interval]:
 
 def length(intervals: Iterable[Interval]) -> float:
     """Return the seconds that the intervals cover. Time in which they overlap counts once."""
-    return sum(end - start for start, end in union(intervals))
+    seconds = 0.0
+    covered_until = -math.inf
+    for start, end in sorted(intervals):
+        if end > covered_until:
+            seconds += end - (start if start > covered_until else covered_until)
+            covered_until = end
+    return seconds
 
 
 def times(spans: Iterable[Span]) -> list[Interval]:

@@ -13,9 +13,9 @@ from msgspec.structs import astuple
 
 from agent.features.incidents.archive import FILE_NAME, Archive
 from agent.features.incidents.model import SILENT, Headline, Level, Unobserved
-from agent.features.incidents.report import Totals
 from agent.features.incidents.selection import Selection
 from agent.features.incidents.spans import Span
+from agent.features.incidents.totals import Totals
 from agent.features.incidents.unobserved import gaps_of_older_version, unobserved_json
 from scripts.golden.incidents import golden_mount_records, golden_records, golden_span_records, sample_incident
 from store.errors import UnavailableError
