@@ -94,7 +94,9 @@ class OutsidePaths:
 
     def _follow_arrivals(self, outside: Mapping[str, str], members: Set[str], facts: ArrivalFacts, now: float) -> None:
         """Note every new device, because a poll can see one before its WWID is known."""
-        inodes = facts.inodes()
+        inodes: Mapping[str, int] = facts.inodes()
+        if inodes == self._inodes:
+            inodes = self._inodes  # `changed_keys` compares one object in constant time
         new = outside.keys() if self._polled_at is None else changed_keys(self._inodes, inodes)  # the kernel reuses names, but not inodes
         arrivals = {**self._arrivals, **{dev: _Arrival(self._polled_at, now) for dev in new}}
         for dev, arrival in arrivals.items():

@@ -233,13 +233,14 @@ class HealthCollector:
 
     def _scan_and_derive(self, view: PollInputs, baselines: Mapping[str, Baseline]) -> tuple[PollInputs, DerivedCells]:
         """Do all blocking work of a poll in one call, because switching threads is expensive."""
-        view = self._kernel.add_sizes(view)
-        self._subsystems.scan = self._nvme()
-        view = self._kernel.add_disks(view)
-        view = self._kernel.add_access_states(view)
-        view, derived = self._maps.derive(view, baselines, is_fresh=self._replies.fresh)
-        self._ports.scan(derived.memory.observed.maps, self._subsystems.scan.subsystems, derived.baselines, view.now)
-        return self._maps.update_sick_paths(view, derived, baselines, is_fresh=self._replies.fresh)
+        with self._kernel.devices.shared_listing():
+            view = self._kernel.add_sizes(view)
+            self._subsystems.scan = self._nvme()
+            view = self._kernel.add_disks(view)
+            view = self._kernel.add_access_states(view)
+            view, derived = self._maps.derive(view, baselines, is_fresh=self._replies.fresh)
+            self._ports.scan(derived.memory.observed.maps, self._subsystems.scan.subsystems, derived.baselines, view.now)
+            return self._maps.update_sick_paths(view, derived, baselines, is_fresh=self._replies.fresh)
 
     async def has_lost_baselines(self) -> bool:
         """Return whether any stored baseline was unreadable at startup."""

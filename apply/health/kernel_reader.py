@@ -1,6 +1,7 @@
 """The part of a health poll that adds the kernel's data on SCSI disks and iSCSI sessions to multipathd's replies."""
 
 from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager
 from typing import Protocol
 
 from msgspec.structs import replace
@@ -19,6 +20,8 @@ from apply.multipathd.topology import LunPaths
 
 class DeviceFacts(PathFacts, ArrivalFacts, Protocol):
     """The kernel's information about block devices and iSCSI sessions."""
+
+    def shared_listing(self) -> AbstractContextManager[None]: ...
 
     def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]: ...
 

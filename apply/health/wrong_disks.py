@@ -112,6 +112,8 @@ class WrongDiskTracker:
         self._is_first_review = True
         self._maps: Mapping[str, Map] = {}
         """The maps of the last update, by WWID."""
+        self._followed: object = None
+        """The maps and the devices for which `_paths` is complete. Following them again would change nothing."""
         self._resumed: Collection[OtherDiskPath] = ()
         self.other_disks: Collection[OtherDiskPath] = ()
         """The paths that have answered as another disk. Nothing on the host would show that to a restarted agent."""
@@ -188,8 +190,10 @@ class WrongDiskTracker:
 
         Return the former paths that are in their maps again.
         """
-        returned = set()
+        returned: set[str] = set()
         instances, maps = self._identities.instances(), topology.by_wwid
+        if (topology, instances) == self._followed:
+            return returned
         members = {(mpath.uuid, path.dev) for mpath in topology.maps for group in mpath.path_groups for path in group.paths}
         for key, path in list(self._paths.items()):
             has_returned = key in members and not path.in_map
@@ -203,6 +207,7 @@ class WrongDiskTracker:
             # multipathd may still list a deleted device whose name now belongs to another disk.
             if dev in instances and self._identities.is_in_map(dev, maps[wwid].sysfs, wwid):
                 self._paths[wwid, dev] = TrackedPath(dev, instances[dev], wwid)
+        self._followed = (topology, dict(instances)) if members <= self._paths.keys() else None
         return returned
 
     def _restore_other_disks(self) -> None:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import NamedTuple, Protocol
@@ -120,6 +121,9 @@ class NoFacts:
 
     def cache_tokens(self) -> Mapping[str, object]:
         return {}
+
+    def shared_listing(self) -> AbstractContextManager[None]:
+        return nullcontext()
 
     def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]:
         return {}

@@ -10,7 +10,9 @@ never reused, which distinguishes a device from a later one with the same name.
 import os
 import re
 import sys
-from collections.abc import Callable, Collection, Mapping
+import threading
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -23,6 +25,8 @@ from apply.host.path_facts import Attachment, Bus, IscsiPortal, IscsiSession, Nv
 from apply.host.vpd_page83 import target_port
 
 _DM = re.compile(r"dm-[0-9]+")
+_DISCOVERY_NUMBER = re.compile(r"(?<![^/])(?:(host|target|session)[0-9]+|[0-9]+(?=:[0-9]+:[0-9]+:))")
+"""A number at the start of a name in the device tree that the kernel assigns in order of discovery."""
 
 
 @dataclass(frozen=True)
@@ -38,6 +42,12 @@ class _Device:
     wwid: str
 
 
+class _Listing(threading.local):
+    """One thread's listing of the block devices. It is None outside `Sysfs.shared_listing`."""
+
+    inodes: dict[str, int] | None = None
+
+
 class Sysfs:
     """The path facts of the real host. `root` is the mount point of sysfs, and `udev` is udev's database directory."""
 
@@ -47,6 +57,16 @@ class Sysfs:
         self._device_cache: dict[str, _Device] = {}
         self._verified_maps: set[tuple[str, str, int]] = set()
         """(WWID, device, inode) of the maps verified in the last `map_sizes` call. The kernel never changes a UUID once it is set."""
+        self._listing = _Listing()
+
+    @contextmanager
+    def shared_listing(self) -> Iterator[None]:
+        """List the block devices now, and answer this thread's calls of `inodes` from that. A poll would otherwise list them six times."""
+        self._listing.inodes = self._list_devices()
+        try:
+            yield
+        finally:
+            self._listing.inodes = None
 
     def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]:
         """Return the exact sizes in bytes of the `maps` (WWID to `dm-N`) that exist both before and after the read."""
@@ -56,7 +76,7 @@ class Sysfs:
             (wwid, dev, inode) for wwid, dev, inode in existing if (wwid, dev, inode) in self._verified_maps or self.is_map(dev, wwid)
         ]
         sizes = {wwid: self.path_size(dev) for wwid, dev, _ in verified}
-        after = self.inodes() if verified else {}
+        after = self._renew_listing() if verified else {}
         self._verified_maps = {(wwid, dev, inode) for wwid, dev, inode in verified if after.get(dev) == inode}
         return {wwid: size for wwid, _, _ in self._verified_maps if (size := sizes[wwid]) is not None}
 
@@ -164,7 +184,17 @@ class Sysfs:
         }
 
     def inodes(self) -> dict[str, int]:
-        """Return the inode of each block device's entry, by name."""
+        """Return the inode of each block device's entry, by name. The caller must not change the result."""
+        shared = self._listing.inodes
+        return self._list_devices() if shared is None else shared
+
+    def _renew_listing(self) -> dict[str, int]:
+        inodes = self._list_devices()
+        if self._listing.inodes is not None:
+            self._listing.inodes = inodes
+        return inodes
+
+    def _list_devices(self) -> dict[str, int]:
         try:
             return disks.inodes(self.root)
         except OSError:
@@ -214,4 +244,4 @@ class Sysfs:
 
 def _ancestry(location: str) -> str:
     parts = [part for part in location.split("/") if part not in ("", "sys", "devices")]
-    return "/".join(re.sub(r"^(host|target|session)[0-9]+", r"\1", re.sub(r"^[0-9]+(?=:[0-9]+:[0-9]+:)", "", part)) for part in parts)
+    return _DISCOVERY_NUMBER.sub(r"\1", "/".join(parts))

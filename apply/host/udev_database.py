@@ -38,7 +38,7 @@ def record_properties(record: str) -> dict[str, str]:
 
 def udev_record(number: str, root: Path) -> str:
     """Return the record of the block device with this number, or an empty string."""
-    return read_or_empty(root / "run/udev/data" / f"b{number}")
+    return read_or_empty(f"{root}/run/udev/data/b{number}")
 
 
 def character_seen_at(number: str, root: Path, started: float) -> float | None:

@@ -29,18 +29,19 @@ class KernelFiles:
 
     def text(self, path: str, *, required: bool = False) -> str:
         """Return the stripped content of a file, or an empty string. A `required` file also counts as unread if it is absent."""
-        chunks = []
         try:
-            descriptor = os.open(self.prefix + path, os.O_RDONLY)
-            try:
-                while chunk := os.read(descriptor, _CHUNK_BYTES):
-                    chunks.append(chunk)
-            finally:
-                os.close(descriptor)
+            return _read_file(self.prefix + path).decode("utf-8", "replace").strip()
         except OSError as error:
             self.record(path, error, required=required)
             return ""
-        return b"".join(chunks).decode("utf-8", "replace").strip()
+
+    def attribute(self, path: str) -> str:
+        """Like `text`, but with one system call less, and only for an attribute in sysfs. A file in /proc can need several reads."""
+        try:
+            return _read_page(self.prefix + path)
+        except OSError as error:
+            self.record(path, error)
+            return ""
 
     def names(self, path: str, *, required: bool = False) -> list[str]:
         """Return the sorted entries of a directory, or none."""
@@ -81,20 +82,33 @@ def kernel_name(node: str, root: Path) -> str:
 
 
 def read_attribute(path: str | Path) -> str:
-    """Like `read_or_empty`, but in a third of the time, and only for a file of at most one page, such as an attribute in sysfs."""
+    """Like `read_or_empty`, but with one system call less, and only for a file of at most one page, such as an attribute in sysfs."""
     try:
-        file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        return _read_page(path)
     except (OSError, ValueError):
         return ""
+
+
+def _read_page(path: str | Path) -> str:
+    descriptor = os.open(path, os.O_RDONLY)
     try:
-        return os.read(file, _PAGE).decode("utf-8", "replace").strip()
-    except OSError:
-        return ""
+        return os.read(descriptor, _PAGE).decode("utf-8", "replace").strip()
     finally:
-        os.close(file)
+        os.close(descriptor)
 
 
-def read_or_empty(path: Path) -> str:
+def _read_file(path: str | Path) -> bytes:
+    chunks = []
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        while chunk := os.read(descriptor, _CHUNK_BYTES):
+            chunks.append(chunk)
+    finally:
+        os.close(descriptor)
+    return b"".join(chunks)
+
+
+def read_or_empty(path: str | Path) -> str:
     """Return the stripped content of a small kernel file, or an empty string if it is unreadable."""
     return read_bytes_or_empty(path).decode("utf-8", "replace").strip()
 
@@ -102,8 +116,7 @@ def read_or_empty(path: Path) -> str:
 def read_bytes_or_empty(path: str | Path) -> bytes:
     """Return the content of a small kernel file, or no bytes if it is unreadable."""
     try:
-        with open(path, "rb", buffering=0) as file:  # noqa: PTH123 (a `Path` costs more than the read)
-            return file.read()
+        return _read_file(path)
     except (OSError, ValueError):
         return b""
 
@@ -141,7 +154,10 @@ def link_name(link: Path) -> str:
 def device_location(sysfs: Path, link: str | Path) -> str:
     """Return the place below `sysfs` to which a link leads, such as `/devices/pci0000:00/0000:00:17.0/ata1`."""
     try:
-        return _real_path(link).removeprefix(_real_path(sysfs))
+        place = _real_path(link)
+        root = str(sysfs)
+        is_real_root = place.startswith(f"{root}/")  # the start of a real path contains no link either
+        return place.removeprefix(root if is_real_root else _real_path(sysfs))
     except (OSError, ValueError):  # a link has vanished while it was followed
         return ""
 

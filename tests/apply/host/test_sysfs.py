@@ -1,5 +1,6 @@
 """Reading device attributes from a fake sysfs."""
 
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -121,3 +122,15 @@ def test_a_wwid_is_read_again_once_multipathd_no_longer_confirms_it(root: Path) 
     assert sysfs.attached_disks(lambda name, wwid: True) == before
     assert sysfs.attached_disks(lambda name, wwid: False) == {"sda": "3600140500000002"}
     assert sysfs.attached_wwids() == {"3600140500000002"}
+
+
+def test_a_shared_listing_is_renewed_after_the_sizes_and_serves_only_its_thread(root: Path) -> None:
+    sysfs = Sysfs(root)
+    with sysfs.shared_listing(), ThreadPoolExecutor(1) as other:
+        write(root, "block/sdc/size", "1")
+        assert "sdc" not in sysfs.inodes()
+        assert "sdc" in other.submit(sysfs.inodes).result()
+        sysfs.map_sizes({"361": "dm-0"})
+        assert "sdc" in sysfs.inodes()
+    write(root, "block/sdd/size", "1")
+    assert "sdd" in sysfs.inodes()
