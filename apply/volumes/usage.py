@@ -121,15 +121,16 @@ def scan_usage(root: Path = Path("/"), cache: DeviceCache | None = None, before:
 
 def _active_volumes(inventory: Inventory) -> tuple[dict[str, tuple[str, ...]], dict[str, frozenset[tuple[str, str]]]]:
     """Return `HostUsage.active` and `HostUsage.direct`."""
-    active: dict[str, tuple[str, ...]] = {}
-    direct: dict[str, frozenset[tuple[str, str]]] = {}
+    active: dict[str, list[str]] = {}
+    direct: dict[str, set[tuple[str, str]]] = {}
     kinds: dict[str, tuple[str, str]] = {}
     for device in inventory.mapper_devices():
         if match := _LV_UUID.fullmatch(device.uuid):
-            name = (device.volume,) if match["layer"] in _VOLUME_SUFFIXES else ()
-            active[match["group"]] = (*active.get(match["group"], ()), *name)
-            direct[match["group"]] = direct.get(match["group"], frozenset()).union(_disks_below(device, inventory, kinds))
-    return active, direct
+            volumes = active.setdefault(match["group"], [])
+            if match["layer"] in _VOLUME_SUFFIXES:
+                volumes.append(device.volume)
+            direct.setdefault(match["group"], set()).update(_disks_below(device, inventory, kinds))
+    return {group: tuple(volumes) for group, volumes in active.items()}, {group: frozenset(paths) for group, paths in direct.items()}
 
 
 def with_groups(
@@ -186,7 +187,7 @@ def _disks_below(device: BlockDevice, inventory: Inventory, kinds: dict[str, tup
 def parse_open_counts(text: str) -> dict[str, int]:
     """Return the open counts in the output of `OPEN_COUNTS_COMMAND`, by device number."""
     rows = (line.split() for line in text.splitlines())
-    return {f"{row[0]}:{row[1]}": int(row[2]) for row in rows if len(row) == 3 and all(word.isdecimal() for word in row)}
+    return {f"{row[0]}:{row[1]}": int(row[2]) for row in rows if len(row) == 3 and "".join(row).isdecimal()}
 
 
 def bounded_uses(uses: Collection[str]) -> tuple[str, ...]:

@@ -107,7 +107,8 @@ class OpenerTracker:
         if not numbers:
             return False
         shared = (await run_in_own_thread(lambda: self._open_files.read(fresh=False))).openers
-        return any(_without_probes(shared.get(number, ())) != _without_probes(self.openers.get(number, ())) for number in numbers)
+        pairs = ((shared.get(number, ()), self.openers.get(number, ())) for number in numbers)
+        return any(_without_probes(found) != _without_probes(known) for found, known in pairs if found != known)
 
     async def _scan(self, counts: Mapping[str, int], own_pids: frozenset[int]) -> dict[str, tuple[Process, ...]]:
         """Return the processes that have each of these devices open now, apart from the agent's probes."""

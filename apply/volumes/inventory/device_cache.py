@@ -6,7 +6,7 @@ The kernel announces the changes of these facts. Without the cache, each scan op
     one device           it has an event, or its entry in /sys/block appears, disappears or is replaced
     its neighbours       the same happens, because the kernel announces only the upper device of a new stack
     all devices          events were lost, `expire` is called, or the last full scan is too old
-    all, in every scan   the agent does not receive events
+    all, in every scan   the agent does not receive events; only numbers and UUIDs are kept, which the kernel never changes
 
 A check before a write or a deletion must not use the cache.
 """
@@ -34,6 +34,8 @@ class DeviceFacts:
     device: BlockDevice | None = None
     partitions: Sequence[BlockDevice] | None = None
     below: Sequence[str] | None = None
+    earlier: BlockDevice | None = None
+    """The same device in an earlier scan. Only its number and its UUID are known to be current."""
 
     def mentions(self, names: set[str]) -> bool:
         """Return whether one of these devices is stacked directly on this one or its partitions, or lies directly below it."""
@@ -48,7 +50,7 @@ class DeviceCache:
     def __init__(self, root: Path, full_scan_seconds: float, monotonic: Callable[[], float] = time.monotonic) -> None:
         self.root = root
         self.is_listening = False
-        """Whether events arrive. Nothing is cached otherwise."""
+        """Whether events arrive. Otherwise each scan reads all facts that can change."""
         self._full_scan_seconds = full_scan_seconds
         self._monotonic = monotonic
         self._lock = threading.Lock()
@@ -76,13 +78,13 @@ class DeviceCache:
 
         Outdated entries are dropped rather than cleared, so a slower scan that still fills them cannot bring an old fact back.
         """
-        if not self.is_listening:
-            return {}
         now, inodes = self._monotonic(), self._read_inodes()
         with self._lock:
             if now >= self._full_scan_due or not inodes:
                 self._facts, self._full_scan_due = {}, now + self._full_scan_seconds
-            if self._inodes and inodes != self._inodes:
+            if not self.is_listening:
+                self._facts = self._lasting_facts(inodes)
+            elif self._inodes and inodes != self._inodes:
                 self._changed_at |= {name: now for name, _ in inodes.items() ^ self._inodes.items()}
             self._inodes, facts, changed_at = inodes, self._facts, self._changed_at.copy()
         if changed_at:
@@ -92,6 +94,14 @@ class DeviceCache:
                     if now - at >= SETTLE_SECONDS and self._changed_at.get(name) == at:
                         del self._changed_at[name]
         return facts
+
+    def _lasting_facts(self, inodes: Mapping[str, int]) -> dict[str, DeviceFacts]:
+        """Return new entries for the SCSI disks and the device-mapper devices that have not been replaced since the last scan."""
+        lasting = {}
+        for name, facts in self._facts.copy().items():
+            if name.startswith(("sd", "dm-")) and name in inodes and inodes[name] == self._inodes.get(name):
+                lasting[name] = DeviceFacts(earlier=facts.device or facts.earlier)
+        return lasting
 
     def _drop_with_neighbours(self, facts: dict[str, DeviceFacts], changed: Collection[str]) -> None:
         names, files = set(changed), KernelFiles(self.root)

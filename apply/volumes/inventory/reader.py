@@ -64,7 +64,7 @@ class Inventory:
         """Return the device with this name in /sys/block."""
         if kernel not in self._devices:
             facts = self._facts_of(kernel)
-            device = self._devices[kernel] = facts.device or self._read_device(kernel, f"sys/block/{kernel}")
+            device = self._devices[kernel] = facts.device or self._read_device(kernel, f"sys/block/{kernel}", facts.earlier)
             if device.number and self._is_complete:
                 facts.device = device
         return self._devices[kernel]
@@ -177,16 +177,23 @@ class Inventory:
         """The kernel names of each LUN's map and partition maps, by WWID."""
         names: dict[str, list[str]] = {}
         for name in self._block_names:
-            if name.startswith("dm-") and (match := MAP_UUID.fullmatch(self._files.text(f"sys/block/{name}/dm/uuid"))):
+            if name.startswith("dm-") and (match := MAP_UUID.fullmatch(self._files.attribute(f"sys/block/{name}/dm/uuid"))):
                 names.setdefault(match[1], []).append(name)
         return names
 
-    def _read_device(self, kernel: str, directory: str, *, partition: bool = False) -> BlockDevice:
+    def _read_device(self, kernel: str, directory: str, earlier: BlockDevice | None = None, *, partition: bool = False) -> BlockDevice:
+        """Read a device. If it has the name of `earlier` (see `DeviceFacts`), its number and its UUID are not read again."""
         files = self._files
-        number, holders = files.text(f"{directory}/dev"), tuple(files.names(f"{directory}/holders"))
-        if not kernel.startswith("dm-"):
+        is_mapper_device = kernel.startswith("dm-")
+        holders = tuple(files.names(f"{directory}/holders"))
+        name = files.attribute(f"{directory}/dm/name") if is_mapper_device else ""
+        # A device without a UUID can still get one.
+        if earlier is not None and earlier.name == name and (earlier.uuid or not is_mapper_device):
+            return earlier if earlier.holders == holders else earlier._replace(holders=holders)
+        number = files.attribute(f"{directory}/dev")
+        if not is_mapper_device:
             return BlockDevice(kernel, number, directory, holders, partition)
-        name, uuid = files.text(f"{directory}/dm/name"), files.text(f"{directory}/dm/uuid")
+        uuid = files.attribute(f"{directory}/dm/uuid")
         match = MAP_UUID.fullmatch(uuid)
         return BlockDevice(kernel, number, directory, holders, uuid.startswith("part"), name, uuid, match[1] if match else "")
 

@@ -57,10 +57,16 @@ def host(tmp_path: Path) -> Host:
     return Host(tmp_path)
 
 
-def test_only_a_changed_device_and_its_neighbours_are_read_again(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    read: set[str] = set()
-    for method in (KernelFiles.text, KernelFiles.names):
-        monkeypatch.setattr(KernelFiles, method.__name__, lambda files, path, method=method: read.add(path) or method(files, path))
+@pytest.fixture
+def read(host: Host, monkeypatch: pytest.MonkeyPatch) -> set[str]:
+    """The paths that are read after the first scan."""
+    paths: set[str] = set()
+    for method in (KernelFiles.text, KernelFiles.attribute, KernelFiles.names):
+        monkeypatch.setattr(KernelFiles, method.__name__, lambda files, path, method=method: paths.add(path) or method(files, path))
+    return paths
+
+
+def test_only_a_changed_device_and_its_neighbours_are_read_again(host: Host, read: set[str]) -> None:
     host.scan()
     assert read == {"sys/block"}
     host.cache.expire("dm-2")
@@ -116,6 +122,43 @@ def test_a_change_without_an_event_is_found(host: Host, cause: str) -> None:
     elif cause == "a new listener":
         host.cache.set_listening(True)
     assert host.scan() == {("dm-2", "dm-1")}
+
+
+def without_events(host: Host, uuid: str = "mpath-1") -> None:
+    (host.block / "dm-0/dm/name").write_text("data")
+    (host.block / "dm-0/dm/uuid").write_text(uuid)
+    host.cache.set_listening(False)
+    host.scan()
+
+
+def test_without_events_only_numbers_and_uuids_are_kept(host: Host, read: set[str]) -> None:
+    without_events(host)
+    Inventory(host.root, host.cache).device("dm-1")  # a scan that does not visit them
+    read.clear()
+    host.scan()
+    assert {path for path in read if "/dm-0" in path} == {f"sys/block/dm-0/{name}" for name in ("holders", "dm/name", "slaves")}
+    assert "sys/block/sda/dev" not in read
+
+
+@pytest.mark.parametrize("cause", ["new device", "new name", "first UUID", "request"])
+def test_without_events_another_uuid_is_found(host: Host, cause: str) -> None:
+    without_events(host, "" if cause == "first UUID" else "mpath-1")
+    if cause == "new device":
+        (host.block / "dm-0").rename(host.root / "removed")
+        shutil.copytree(host.root / "removed", host.block / "dm-0")
+    elif cause == "new name":
+        (host.block / "dm-0/dm/name").write_text("logs")
+    elif cause == "request":
+        host.cache.expire()
+    (host.block / "dm-0/dm/uuid").write_text("mpath-2")
+    device = Inventory(host.root, host.cache).device("dm-0")
+    assert device == Inventory(host.root).device("dm-0") and device.wwid == "2"
+
+
+def test_without_events_a_removed_disk_has_no_number(host: Host) -> None:
+    without_events(host)
+    shutil.rmtree(host.block / "sda")
+    assert Inventory(host.root, host.cache).device("sda").number == ""
 
 
 def test_a_failed_read_is_repeated_and_reported_in_every_scan(host: Host) -> None:

@@ -28,9 +28,21 @@ class GuestTracker:
         self.by_wwid: Mapping[str, Guests] = {}
         """The guests on each map. A map is absent if nothing is known about its guests."""
         self._names = names
+        self._inputs: object = None
+        """Everything from which `by_wwid` and `_ids` were derived. Most scans find the same again."""
+        self._ids: frozenset[int] = frozenset()
 
     def update(self, usage: HostUsage, tracker: OpenerTracker, images: Mapping[str, Collection[Guest]], *, has_hypervisor: bool) -> None:
         """Derive the guests from one scan, with which `tracker` is already updated. `images` is by device number."""
+        known_names = dict(self._names.by_id) if self._names is not None else {}
+        inputs = (usage, tracker.openers, tracker.counted, images, has_hypervisor, known_names)
+        if inputs != self._inputs:
+            self._derive(usage, tracker, images, has_hypervisor)
+        self._inputs = inputs
+        if self._names is not None:
+            self._names.request(self._ids)
+
+    def _derive(self, usage: HostUsage, tracker: OpenerTracker, images: Mapping[str, Collection[Guest]], has_hypervisor: bool) -> None:
         devices = [(device.wwid, device) for device in usage.devices]
         devices += [(wwid, device) for wwid, above in usage.stacked.items() for device in above]
         guests: dict[str, set[Guest]] = {device.wwid: set() for device in usage.devices}
@@ -49,9 +61,8 @@ class GuestTracker:
             if not has_no_others:
                 hidden.add(wwid)
         incomplete = uncounted | (hidden if has_hypervisor else set())
-        if self._names is not None:
-            everyone = set[Guest]().union(*guests.values(), *on_images.values())
-            self._names.request(frozenset(guest.id for guest in everyone if guest.id is not None))
+        everyone = set[Guest]().union(*guests.values(), *on_images.values())
+        self._ids = frozenset(guest.id for guest in everyone if guest.id is not None)
         self.by_wwid = {
             wwid: named_guests(on_map, on_images[wwid], self._names, limit("map_guests"), complete=wwid not in incomplete)
             for wwid, on_map in guests.items()

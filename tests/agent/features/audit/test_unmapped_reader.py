@@ -96,7 +96,7 @@ async def test_a_retired_lun_is_marked(root):
 
 async def test_the_devices_are_listed_and_identified_once_for_all_luns(root, monkeypatch):
     calls = Counter()
-    for owner, name in ((disks, "inodes"), (HostDisks, "identity"), (KernelFiles, "text")):
+    for owner, name in ((disks, "inodes"), (HostDisks, "identity"), (KernelFiles, "attribute")):
 
         def counted(*arguments, name=name, function=getattr(owner, name), **options):  # noqa: B008
             calls[name, str(arguments[-1])] += 1
@@ -105,4 +105,4 @@ async def test_the_devices_are_listed_and_identified_once_for_all_luns(root, mon
         monkeypatch.setattr(owner, name, counted)
     assert len((await examined(root)).luns) > 1
     assert calls["inodes", str(root / "sys")] == 2 and calls["identity", "sda"] == 1
-    assert calls["text", "sys/block/dm-0/dm/uuid"] <= 2
+    assert calls["attribute", "sys/block/dm-0/dm/uuid"] <= 2

@@ -132,3 +132,11 @@ async def test_a_guest_list_beyond_the_limits_keeps_the_names(host: GuestHost, v
     (host.pve / ".vmlist").write_text(f'{{"version": {value}}}')
     await host.names.read({104})
     assert host.names.by_id == {104: DB1}
+
+
+async def test_the_guests_are_derived_again_only_after_a_change(host: GuestHost) -> None:
+    host.describe(a=ON_LVM)
+    guests = await host.settled()
+    assert await host.poll() is guests
+    host.names.by_id = {}
+    assert await host.poll() != guests
