@@ -3,8 +3,11 @@
 An event names neither its guests, nor the LUNs and nodes of a cause. These come from the incidents that were open at its time.
 """
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
+from itertools import accumulate
+from operator import attrgetter
 from typing import NamedTuple
 
 import msgspec
@@ -78,6 +81,9 @@ class EventFilter:
         self._recorder, self.query = recorder, query
         self._filters = query.filters(recorder.view)
         self._windows: list[_Window] = []
+        """In the order of their start."""
+        self._latest_ends: list[float] = []
+        """For each window, the latest end of it and of those before it."""
         self._lookups = ListLookups()
         self._present_disks: list[GuestDisk] = []
         self._lun_since = 0.0
@@ -118,6 +124,8 @@ class EventFilter:
         """Read the incidents that the events from this time on may belong to."""
         self._windows, view = [], self._recorder.view
         await scan(self._recorder, self.query._replace(since=since - TRAIL_SECONDS, until=self.query.until + LEAD_SECONDS), self._add)
+        self._windows.sort(key=attrgetter("start"))
+        self._latest_ends = list(accumulate((window.end for window in self._windows), max))
         if "guest" in self._filters:
             self._present_disks = []
             self._subsystems = {wwid: nqn for node in view.san().nodes.values() for wwid, nqn in node.subsystems.items()}
@@ -132,11 +140,16 @@ class EventFilter:
             return True  # an event of another version may concern anything
         if event.at < self._lun_since and not fields.lists(self._filters["lun"]):
             return False
-        windows = [window for window in self._windows if window.start <= event.at <= window.end]
+        windows = self._windows_at(event.at)
         is_of_incident = any(fields.cause in window.parts for window in windows)
         if is_of_incident and fields.kind.startswith("cause-"):
             return True
         return all(self._passes(name, fields, windows) for name in self._filters)
+
+    def _windows_at(self, at: float) -> list[_Window]:
+        first = bisect_left(self._latest_ends, at)
+        last = bisect_right(self._windows, at, key=attrgetter("start"))
+        return [window for window in self._windows[first:last] if at <= window.end]
 
     def _passes(self, name: str, fields: _Fields, windows: list[_Window]) -> bool:
         terms = self._filters[name]
