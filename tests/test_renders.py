@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 import apply.files.render
-from agent.host import apply_loop
+from agent.host import desired_state
 from agent.host import loops as host
 from apply.config.model import build_model
 from apply.files.render import MAIN_DROP_IN, render_drop_ins
@@ -23,7 +23,7 @@ def fresh() -> Renders:
 
 
 def test_rendered_files_are_queued_from_any_caller() -> None:
-    assert {id(vars(module)["render_drop_ins"]) for module in (apply_loop, host, apply.files.render)} == {id(render_drop_ins)}
+    assert {id(vars(module)["render_drop_ins"]) for module in (desired_state, host, apply.files.render)} == {id(render_drop_ins)}
     result = render_drop_ins(build_model({"defaults": {"comment": "here"}, "wwid/36001": {}}, {}), digest="d", tools_version=None)
     test, files = RENDERS.unseen[-1]
     assert test == HERE + "test_rendered_files_are_queued_from_any_caller"

@@ -2,9 +2,8 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
-from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -12,51 +11,36 @@ import structlog
 
 from agent.base.debounce import EDIT_DEBOUNCE_SECONDS, wait_for_event
 from agent.base.statedir.applied_clock import AppliedClock
-from agent.cluster.diagnosis.file_owners import FileOwners, owner_warning
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
 from agent.cluster.view.history.rejected_checkers import revert_hint
 from agent.cluster.view.last_snapshot import LastSnapshot
+from agent.host.apply_outcomes import blocked_outcome, failed_outcome, for_admins
 from agent.host.desired_config import DesiredConfig, read_desired_config
+from agent.host.desired_state import DesiredStateBuilder
 from agent.host.last_applied import LastAppliedSections
 from agent.host.removal_gate import RemovalGate
 from agent.host.shared_state import HostState
 from agent.responses.host import ApplyOutcomeJson
 from apply.cells.apply_outcome import (
     WITHOUT_MAP,
-    ApplyError,
     ApplyOutcome,
     ApplyState,
     mark_pending,
-    merge_error_history,
     outcome_detail,
     reported_clock,
 )
-from apply.config.message_aliases import document_aliases, with_aliases
-from apply.config.model import build_model
-from apply.files.find_multipaths import FindMultipaths
-from apply.files.render import RenderCache, render_drop_ins
-from apply.multipathd.client import MultipathdError
-from apply.multipathd.facts import DaemonVersion
-from apply.reconcile.attempt import ApplyPreview, to_finding
+from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.backoff import Backoff
-from apply.reconcile.desired import DesiredState
 from apply.reconcile.reconciler import Reconciler
-from apply.syntax.effective_value import printed_values
-from apply.syntax.reader import read_conf
-from apply.tasks.task import Operation, Task
 from gossip.engine import Engine
 from gossip.events import Publish
-from store.codes.advice import Advice
-from store.codes.finding import Finding
-from store.codes.host import CHECKER_REJECTED, INTERNAL, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
-from store.document import DEFAULTS, OVERRIDES, TRIAL_KEY, WWID_PREFIX, is_config_key
+from store.codes.host import CHECKER_REJECTED, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
+from store.document import OVERRIDES, TRIAL_KEY, is_config_key
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
 from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY
-from store.replica.feature_level import BACKPORTS_LEVEL, LEVEL_KEY
-from store.section_config import apply_digest, config_digest, text_digest
-from store.threads import run_in_thread
+from store.replica.feature_level import LEVEL_KEY
 
 DRIFT_CHECK_SECONDS = 60.0
 """How often a host that is in sync is checked, to detect manual changes."""
@@ -112,19 +96,13 @@ class ApplyLoop:
         last_snapshot: LastSnapshot,
         engine: Engine,
         removal_gate: RemovalGate,
-        tools_version: Callable[[], Awaitable[DaemonVersion | None]],
-        backports: Callable[[DaemonVersion | None], Awaitable[Collection[str]]],
-        host_files: Callable[[], Collection[str]],
-        find_multipaths: Callable[[str], FindMultipaths],
-        retirements: Callable[[ConfigView], Awaitable[Collection[Task]]],
+        desired_states: DesiredStateBuilder,
         report_outcome: Callable[[ConfigView], None],
         on_host_changed: Callable[[], None],
     ) -> None:
         """Create the loop. `report_outcome(config)` publishes an outcome that left the host unchanged. Other outcomes trigger a poll.
 
-        `host_files()` reads the multipath configuration files that Pathmesh does not manage. `find_multipaths(overrides)` returns
-        this host's choice for that keyword. Both are called in a worker thread. `retirements(config)` returns the unfinished
-        tasks that remove LUNs from this host. `on_host_changed()` is called before an outcome that has changed the host is published.
+        `on_host_changed()` is called before an outcome that has changed the host is published.
         """
         self._report_outcome = report_outcome
         self._on_host_changed = on_host_changed
@@ -137,12 +115,7 @@ class ApplyLoop:
         self._last_snapshot = last_snapshot
         self._engine = engine
         self._removal_gate = removal_gate
-        self._tools_version = tools_version
-        self._backports = backports
-        self._host_files = host_files
-        self._find_multipaths = find_multipaths
-        self._retirements = retirements
-        self._render_cache = RenderCache()
+        self._desired_states = desired_states
         self._backoff = Backoff()
         self._completion: asyncio.Future[None] | None = None
         self._force = False
@@ -230,7 +203,7 @@ class ApplyLoop:
     async def preview(self) -> ApplyPreview:
         """Return the effects that an apply would have on this host, apart from its files."""
         config = await self.desired_config() or self._view.host_config
-        desired = await self._desired_state(config, explicit=False)
+        desired = await self._desired_states.build(config, explicit=False)
         if await self._finds_other_cluster():
             desired = replace(desired, may_remove=False, waits=True)
         return await self._reconciler.preview(desired)
@@ -319,13 +292,13 @@ class ApplyLoop:
             desired = await self._read_desired()
             hold_reason = hold_reason or desired.unknown
             if hold_reason is not None:
-                outcome = self._blocked_outcome(digest, hold_reason)
+                outcome = blocked_outcome(self._state.outcome, digest, hold_reason)
             else:
                 outcome = await self._converge(desired.config, request)
                 await self._store_applied(desired, outcome)
         except Exception as exc:  # the host can fail in any way: keep its last good state and retry later
             log.error("apply failed", why=str(exc), exc_info=not isinstance(exc, PathmeshError))
-            outcome = self._failed_outcome(digest, exc)
+            outcome = failed_outcome(self._state.outcome, digest, exc)
         return _Result(digest, desired, outcome, is_blocked=hold_reason is not None)
 
     async def _store_applied(self, desired: DesiredConfig, outcome: ApplyOutcome) -> None:
@@ -373,14 +346,14 @@ class ApplyLoop:
         if await self._finds_other_cluster():
             await self._clock_store.mark_unknown()
         self._is_origin_checked = True
-        desired = await self._desired_state(config, explicit=request.allow_removals)
+        desired = await self._desired_states.build(config, explicit=request.allow_removals)
         if request.may_harm:
             log.warning("applying with --force: maps of resized LUNs may be damaged, and maps with stale paths may write to other disks")
             desired = replace(desired, may_harm=True)
         outcome = await self._reconciler.converge(desired, force=request.force)
         if request.force and self._reconciler.needs_no_consent:  # the missing edits no longer matter, so later changes need not wait
             await self._removal_gate.may_remove(config, explicit=True)
-        return _for_admins(self._with_change_to_revert(outcome), config, {self._state.name: self._reconciler.file_owners})
+        return for_admins(self._with_change_to_revert(outcome), config, {self._state.name: self._reconciler.file_owners})
 
     def _with_change_to_revert(self, outcome: ApplyOutcome) -> ApplyOutcome:
         """Name the change in the step of a rejected checker. An error with another step is about the host's own files."""
@@ -390,22 +363,6 @@ class ApplyLoop:
             return outcome
         errors = (error.advised(hint) if error in rejections else error for error in outcome.errors)
         return msgspec.structs.replace(outcome, errors=tuple(errors))
-
-    def _blocked_outcome(self, digest: str, reason: Finding) -> ApplyOutcome:
-        """Return the outcome for an apply that must leave the host unchanged."""
-        before = self._state.outcome or ApplyOutcome(ApplyState.PENDING, digest, since=time.time())
-        notes = merge_error_history([reason], before.notes, time.time(), counted=False)
-        if before.state is ApplyState.HELD:  # the trial may have ended
-            before = msgspec.structs.replace(before, state=ApplyState.IN_SYNC)
-        if before.state is ApplyState.IN_SYNC and before.desired != digest:
-            before = mark_pending(before, digest, time.time())
-        return msgspec.structs.replace(before, desired=digest, notes=notes, changed=False)
-
-    def _failed_outcome(self, digest: str, cause: Exception) -> ApplyOutcome:
-        error = to_finding(cause) if isinstance(cause, PathmeshError) else Finding(INTERNAL, f"internal error: {type(cause).__name__}")
-        before = self._state.outcome or ApplyOutcome(ApplyState.FAILED, digest)
-        errors = merge_error_history([error], before.errors, time.time(), counted=True)
-        return msgspec.structs.replace(before, state=ApplyState.FAILED, desired=digest, errors=errors, changed=False)
 
     def _publish(self, outcome: ApplyOutcome, untouched: ConfigView | None) -> None:
         """Store, log and publish the outcome.
@@ -428,101 +385,6 @@ class ApplyLoop:
         else:
             self._state.poll.set()
 
-    async def _desired_state(self, config: ConfigView, *, explicit: bool) -> DesiredState:
-        if self._state.purging:
-            digest = apply_digest(config_digest({}), text_digest(""))
-            render = partial(render_drop_ins, build_model({}, {}), digest=digest, tools_version=None)
-            return DesiredState(
-                digest, render(), frozenset(), may_remove=True, empty=True, needed=False, rendering=lambda names: render(retained=names)
-            )
-        model = config.model
-        version, version_error = None, None
-        backports: Collection[str] = ()
-        if not model.empty:
-            try:
-                version = await self._tools_version()
-                backports = await self._backports(version)
-            except MultipathdError as error:
-                if version is None or model.level >= BACKPORTS_LEVEL:  # below that level, the back-ports only improve a hint
-                    version_error = error.detached()
-        host_files, choice = await run_in_thread(lambda: (self._host_files(), self._find_multipaths(model.overrides)))
-        if self._state.keeps_find_multipaths == choice.pinned:
-            self._state.keeps_find_multipaths = not choice.pinned
-            self._state.poll.set()
-        render_for_host = partial(
-            render_drop_ins,
-            model,
-            digest=config.apply_digest,
-            tools_version=version,
-            backports=backports,
-            host_files=host_files,
-            pin_strict=choice.pinned,
-            cache=self._render_cache,
-        )
-        retirements = await self._retirements(config) if config.tasks else ()
-        may_remove = await self._removal_gate.may_remove(config, explicit=explicit)
-        return DesiredState(
-            digest=config.apply_digest,
-            rendered=await run_in_thread(render_for_host),
-            allow_list=model.enabled_wwids,
-            may_remove=may_remove,
-            waits=not may_remove and await self._removal_gate.waits(config),
-            retained=retained_wwids(config),
-            empty=model.empty,
-            needed=any(self._state.name in expected.nodes for expected in config.expected.values()),
-            error=version_error,
-            rendering=lambda names: render_for_host(retained=names),
-            find_multipaths=choice,
-            retiring=frozenset(task.wwid for task in retirements) - model.enabled_wwids,
-            dead=frozenset(task.wwid for task in retirements if task.operation is Operation.RETIRE_DEAD),
-            retired=self._state.tasks.retired | self._state.tasks.retiring,
-            contested=contested_wwids(config),
-            contested_defaults=contested_defaults(config),
-        )
-
 
 def _stopping_error() -> UnavailableError:
     return UnavailableError("the agent is stopping", code=STOPPING)
-
-
-def retained_wwids(config: ConfigView) -> dict[str, str]:
-    """Return the WWIDs that stay in the allow-list even if they are no longer configured, each with the reason."""
-    reasons: dict[str, str] = {}
-    for storage in config.model.storages.values():
-        if storage.enabled:
-            used = set(storage.wwids or ()) | ({storage.base[1]} if storage.base else set())
-            if storage.base is None and (group := storage.options.get("vgname")):
-                used |= {wwid for wwid, groups in config.inferred_groups.items() if group in groups}
-            reasons.update(dict.fromkeys(used, f"the storage {storage.id} uses it"))
-    conflicting = [key.removeprefix(WWID_PREFIX) for key in config.conflicts if key.startswith(WWID_PREFIX)]
-    reasons.update(dict.fromkeys(conflicting, "its configuration is in conflict"))
-    return reasons
-
-
-def contested_wwids(config: ConfigView) -> frozenset[str]:
-    """Return the LUNs whose queueing an open conflict may decide. A LUN's own value takes precedence over the shared sections."""
-    contested = {key.removeprefix(WWID_PREFIX) for key in config.conflicts if key.startswith(WWID_PREFIX)}
-    if DEFAULTS in config.conflicts or OVERRIDES in config.conflicts:
-        contested.update(wwid for wwid, lun in config.model.luns.items() if "no_path_retry" not in lun.options)
-    return frozenset(contested)
-
-
-def contested_defaults(config: ConfigView) -> tuple[Mapping[str, str], ...]:
-    """Return multipathd's `defaults` for each way to resolve the conflicts in the shared sections, or none without such a conflict."""
-    if DEFAULTS not in config.conflicts and OVERRIDES not in config.conflicts:
-        return ()
-    defaults, overrides = (config.shared_versions[key] or [{}] for key in (DEFAULTS, OVERRIDES))
-    replacing = [printed_values(*read_conf(version.get("text", "")).sections("defaults")) for version in overrides]
-    return tuple({name.replace("-", "_"): text for name, text in version.items()} | values for version in defaults for values in replacing)
-
-
-def _for_admins(outcome: ApplyOutcome, config: ConfigView, owners: FileOwners) -> ApplyOutcome:
-    """Return the outcome with the LUNs' aliases in its messages, and the `owners` of this node's files in the steps that edit them."""
-    alias_of = document_aliases(config.document)
-
-    def worded(error: ApplyError) -> ApplyError:
-        if warning := owner_warning(error.hint, error.message, owners.keys(), owners):
-            error = error.advised(Advice.of(warning, error.advice))
-        return msgspec.structs.replace(error, message=with_aliases(error.message, alias_of))
-
-    return msgspec.structs.replace(outcome, errors=tuple(map(worded, outcome.errors)), notes=tuple(map(worded, outcome.notes)))

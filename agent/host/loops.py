@@ -42,6 +42,7 @@ from agent.cluster.view.last_snapshot import LastSnapshot
 from agent.cluster.view.queries.trials import canary_token
 from agent.host.access import HostAccess
 from agent.host.apply_loop import ApplyLoop
+from agent.host.desired_state import DesiredStateBuilder
 from agent.host.hba_ports import port_sysfs
 from agent.host.health.duplicate_iqn import DuplicateIqnCheck
 from agent.host.health.nvme_boot import NvmeBootCheck
@@ -309,6 +310,15 @@ class Host:
             cluster=engine.replica.cluster_id,
             accept_renames=multipath.accept_renames,
         )
+        desired_states = DesiredStateBuilder(
+            self._state,
+            removal_gate=self._removal_gate,
+            tools_version=self._collector.tools_version,
+            backports=self._poll_loop.backports.read,
+            host_files=self.host_files,
+            find_multipaths=partial(choose_find_multipaths, self._paths, multipath.find_multipaths),
+            retirements=self.tasks.open_retirements,
+        )
         loop_class = MonitorLoop if self.monitor_only else ApplyLoop
         return loop_class(
             self._state,
@@ -319,11 +329,7 @@ class Host:
             last_snapshot=last_snapshot,
             engine=engine,
             removal_gate=self._removal_gate,
-            tools_version=self._collector.tools_version,
-            backports=self._poll_loop.backports.read,
-            host_files=self.host_files,
-            find_multipaths=partial(choose_find_multipaths, self._paths, multipath.find_multipaths),
-            retirements=self.tasks.open_retirements,
+            desired_states=desired_states,
             report_outcome=self._poll_loop.report_outcome,
             on_host_changed=self._readers.on_applied,
         )

@@ -4,7 +4,7 @@ import time
 from collections.abc import Collection
 
 from agent.cluster.view.cluster_view import ClusterView
-from agent.host.apply_loop import retained_wwids
+from agent.host.desired_state import retained_wwids
 from agent.host.removal_gate import RemovalGate
 from agent.host.shared_state import HostState
 from agent.host.tasks.journal import TaskRecord, TaskStore

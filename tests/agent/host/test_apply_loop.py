@@ -33,32 +33,25 @@ class FixedOutcomeLoop(ApplyLoop):
         async def advance(*_: object) -> None:
             return None
 
+        async def build(_config: object, *, explicit: bool) -> None:
+            return None
+
         config: Any = SimpleNamespace(apply_digest="d1", hold=None, clock={}, document={f"wwid/{WWID}": {"alias": "data"}})
         parts: dict[str, Any] = {
             "reconciler": SimpleNamespace(converge=converge, last_snapshot=None, awaiting_paths=frozenset(), file_owners={}),
             "records": MemoryRecords(),
-            "backports": None,
+            "desired_states": SimpleNamespace(build=build),
             "applied_clock": SimpleNamespace(advance=advance),
             "view": SimpleNamespace(config=config, host_config=config),
             "last_snapshot": LastSnapshot(),
-            "host_files": None,
-            "find_multipaths": None,
-            "retirements": None,
             "on_host_changed": lambda: None,
             "engine": SimpleNamespace(replica=SimpleNamespace(unconfirmed_keys=set())),
             "removal_gate": SimpleNamespace(hold_reason=lambda: None),
         }
-
-        async def version() -> None:
-            return None
-
-        super().__init__(HostState("n1", MultipathSettings(debounce_ms=0)), report_outcome=lambda _: None, tools_version=version, **parts)
+        super().__init__(HostState("n1", MultipathSettings(debounce_ms=0)), report_outcome=lambda _: None, **parts)
 
     async def _finds_other_cluster(self) -> bool:
         return False
-
-    async def _desired_state(self, config: Any, *, explicit: bool) -> Any:
-        return None
 
     async def delays(self, times: int) -> list[float]:
         """Reconcile `times` times and return the delay after each, in seconds."""

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from agent.cluster.view.config_view import ConfigView
-from agent.host.apply_loop import retained_wwids
+from agent.host.desired_state import retained_wwids
 
 pytestmark = pytest.mark.anyio
 

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from agent.cluster.view.reported_storages import ReportedVolumeGroups
-from agent.host.apply_loop import retained_wwids
+from agent.host.desired_state import retained_wwids
 from store.health.cells import MULTIPATH_MAP, STORAGE_GROUPS, Cell
 from tests.support.stand_ins import submit_edit
 from tests.support.waiting import until
