@@ -158,7 +158,8 @@ class _Filters:
 
     def __init__(self, statements: Sequence[Statement], others: Sequence[Statement] = ()) -> None:
         self._blacklist = list(_rules(statements, "blacklist"))
-        self._exceptions = list(_rules([*statements, *others], "blacklist_exceptions"))
+        self._statements = [*statements, *others]
+        self._exceptions: dict[str, list[FilterRule]] = {}
         self._match_cache: dict[MatchInput, FilterRule | None] = {}
         self._exception_cache: dict[str, bool] = {}
         typical = [self._match_report(report) for report in _SAMPLE_LUNS]
@@ -189,10 +190,15 @@ class _Filters:
     def _matching_rule(self, criterion: str, first: str, second: str) -> FilterRule | None:
         if (criterion, first, second) not in self._match_cache:
             found = next((rule for rule in self._blacklist if rule.criterion == criterion and rule.matches(first, second)), None)
-            # There is an exception for each configured LUN, so they are only searched when a rule matches.
-            excepted = found is not None and any(rule.criterion == criterion and rule.matches(first, second) for rule in self._exceptions)
+            excepted = found is not None and any(rule.matches(first, second) for rule in self._exceptions_by(criterion))
             self._match_cache[criterion, first, second] = None if excepted else found
         return self._match_cache[criterion, first, second]
+
+    def _exceptions_by(self, criterion: str) -> list[FilterRule]:
+        """Return the exceptions of one criterion. Each configured LUN has one, so they are compiled only when they are needed."""
+        if criterion not in self._exceptions:
+            self._exceptions[criterion] = list(_rules(self._statements, "blacklist_exceptions", criterion))
+        return self._exceptions[criterion]
 
 
 class PathFilter(_Filters):
@@ -206,7 +212,7 @@ class PathFilter(_Filters):
     @property
     def excepted_properties(self) -> list[FilterRule]:
         """The exceptions that match by property."""
-        return [rule for rule in self._exceptions if rule.criterion == "property"]
+        return self._exceptions_by("property")
 
     def all_matches(self, path: ReportedLun, wwid: str, properties: Collection[str]) -> Iterator[tuple[FilterRule, str]]:
         """Yield each rule that excludes a path, with the text that it matches."""
@@ -237,11 +243,16 @@ def _match_inputs(report: ReportedLun, wwid: str) -> Iterator[MatchInput]:
         yield "wwid", wwid, ""
 
 
-def _rules(statements: Sequence[Statement], section: str) -> Iterator[FilterRule]:
-    """Yield the valid rules of all sections with this name. A device's `product_blacklist` also counts as a blacklist rule."""
-    if section == "blacklist":
+def _rules(statements: Sequence[Statement], section: str, criterion: str | None = None) -> Iterator[FilterRule]:
+    """Yield the valid rules of all sections with this name, optionally only those with one criterion.
+
+    A device's `product_blacklist` also counts as a blacklist rule.
+    """
+    if section == "blacklist" and criterion in (None, "device"):
         yield from _product_blacklist_rules(statements)
     for statement in (child for parent in statements if parent.keyword == section for child in parent.children):
+        if criterion not in (None, statement.keyword):
+            continue
         if statement.value is not None:
             rule = try_compile_regex(statement.value)
             if rule is not None:

@@ -6,8 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.checks.blacklist import blacklisted_lun_problem, blacklisted_luns, unverifiable_rules
+from apply.config.checks.blacklist import PathFilter, blacklisted_lun_problem, blacklisted_luns, unverifiable_rules
 from apply.config.host_facts import NoHostFacts, ReportedLun
+from apply.options.posix_regex import try_compile_regex
 from apply.simulated.conf.model import merge_config_files
 from apply.simulated.conf.parser import parse_conf_file as parse_as_daemon
 from apply.simulated.lun_file import LunSpec, PathCondition, PathSpec
@@ -121,3 +122,14 @@ def test_the_simulated_daemon_hides_the_same_paths(black: list[str], white: list
     config = merge_config_files([parse_as_daemon(text.encode(), "x.conf")])
     seen = {A: [ReportedLun("n1", vendor, "LUN 1", (dev,), (path.protocol,))]}
     assert (A in blacklisted(text, [A], seen)) == config.is_blacklisted(lun, path)
+
+
+@pytest.mark.parametrize(("rule", "needs_exception"), [('devnode "^hd"', False), ('wwid ".*"', True)])
+def test_the_exceptions_of_the_luns_are_compiled_only_if_a_rule_matches_a_wwid(
+    monkeypatch: pytest.MonkeyPatch, rule: str, needs_exception: bool
+) -> None:
+    compiled = []
+    monkeypatch.setattr("apply.config.checks.blacklist.try_compile_regex", lambda text: compiled.append(text) or try_compile_regex(text))
+    conf = read_conf(f'blacklist {{\n{rule}\n}}\nblacklist_exceptions {{\nwwid "^{A}$"\n}}\n')
+    assert not list(PathFilter(conf.children).all_matches(SEEN[A][0], A, ()))
+    assert (f"^{A}$" in compiled) is needs_exception
