@@ -14,7 +14,7 @@ import msgspec
 
 from apply.memo import PerKeyCache
 from apply.multipathd.map_states import parse_map_line, parse_map_states, parse_path_states
-from apply.multipathd.topology import LunPaths, Map, Topology, parse_paths, parse_sizes, parse_topology
+from apply.multipathd.topology import LunPaths, Map, Topology, parse_lun_paths, parse_sizes, parse_topology, path_lines_by_wwid
 
 _HEAD = re.compile(r'\{\n   "major_version": [0-9],\n   "minor_version": [0-9],\n   "maps": \[')
 _MAP_END, _TAIL = "\n   }", "]\n}\n"
@@ -54,10 +54,15 @@ class ReplyCache:
 
     def read_paths(self, text: str) -> dict[str, LunPaths]:
         """Parse a reply like `parse_paths`. The paths of an unchanged LUN stay the same object."""
-        last_text, luns = self._paths
-        if text != last_text:
-            luns = {wwid: luns[wwid] if luns.get(wwid) == new else new for wwid, new in parse_paths(text).items()}
-            self._paths = (text, luns)
+        last_text, last_luns = self._paths
+        if text == last_text:
+            return last_luns
+        last_lines = path_lines_by_wwid(last_text)
+        luns = {}
+        for wwid, lines in path_lines_by_wwid(text).items():
+            lun = last_luns[wwid] if lines == last_lines.get(wwid) else parse_lun_paths(wwid, lines)
+            luns[wwid] = last_luns[wwid] if lun == last_luns.get(wwid) else lun  # the lines also change if the map is renamed
+        self._paths = (text, luns)
         return luns
 
 

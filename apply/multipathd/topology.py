@@ -177,6 +177,8 @@ class Topology:
         return dict(map(attrgetter("uuid", "sysfs"), self.maps))
 
 
+_PATH_FIELDS = 7
+"""The number of fields in a line of the reply to `PATHS_COMMAND`."""
 QUEUE_FEATURE = "queue_if_no_path"
 _NO_CHECKER = frozenset({"", "(null)", "undef", "[undef]"})
 NO_VALUE = "##"
@@ -352,15 +354,28 @@ def size_range(text: str) -> tuple[int, int]:
 
 def parse_paths(text: str) -> dict[str, LunPaths]:
     """Parse the reply to `PATHS_COMMAND` and group the paths by WWID. Paths without a WWID are skipped."""
-    rows: dict[str, list[tuple[str, str, PathDiskInfo]]] = {}
+    return {wwid: parse_lun_paths(wwid, lines) for wwid, lines in path_lines_by_wwid(text).items()}
+
+
+def path_lines_by_wwid(text: str) -> dict[str, list[str]]:
+    """Return the lines of a reply to `PATHS_COMMAND` that have a WWID and all other fields."""
+    lines: dict[str, list[str]] = {}
     for line in text.splitlines():
-        fields = list(map(str.strip, line.split("|", 6)))
-        if len(fields) == 7 and fields[0]:
-            wwid, hcil, dev, size, in_map, serial, device = fields
-            vendor, product = _split_vendor_product(device)
-            info = PathDiskInfo(hcil, size if parse_size_bytes(size) else "", "" if serial == "[undef]" else serial, vendor, product)
-            rows.setdefault(intern(wwid), []).append((dev, in_map, info))
-    return {wwid: _build_lun_paths(wwid, lun_rows) for wwid, lun_rows in rows.items()}
+        wwid = line.partition("|")[0].strip()
+        if wwid and line.count("|") >= _PATH_FIELDS - 1:
+            lines.setdefault(intern(wwid), []).append(line)
+    return lines
+
+
+def parse_lun_paths(wwid: str, lines: Iterable[str]) -> LunPaths:
+    """Parse the lines that `path_lines_by_wwid` has returned for one LUN."""
+    rows = []
+    for line in lines:
+        _, hcil, dev, size, in_map, serial, device = map(str.strip, line.split("|", _PATH_FIELDS - 1))
+        vendor, product = _split_vendor_product(device)
+        info = PathDiskInfo(hcil, size if parse_size_bytes(size) else "", "" if serial == "[undef]" else serial, vendor, product)
+        rows.append((dev, in_map, info))
+    return _build_lun_paths(wwid, rows)
 
 
 @lru_cache(maxsize=1024)

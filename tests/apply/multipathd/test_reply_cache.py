@@ -3,11 +3,13 @@
 import json
 from pathlib import Path
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apply.multipathd import reply_cache
 from apply.multipathd.reply_cache import COMPARE_BATCH, ReplyCache
-from apply.multipathd.topology import parse_paths, parse_topology
+from apply.multipathd.topology import parse_lun_paths, parse_paths, parse_topology
 
 
 @given(st.lists(st.dictionaries(st.sampled_from("abc"), st.sampled_from("xy")), max_size=5))
@@ -22,6 +24,16 @@ def test_only_unchanged_entries_stay_the_same_object(hosts: list[dict[str, str]]
         parts: list[object] = [*topology.maps, *seen.values()]
         assert all(new is old for new in parts for old in before if new == old)
         before = parts
+
+
+def test_only_the_paths_of_a_changed_lun_are_parsed_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    readings = ReplyCache()
+    before = readings.read_paths("a|0:0:0:1|sda|64G|old|S|V,P\nb|0:0:0:2|sdb|64G|m|S|V,P\n")
+    parsed = []
+    monkeypatch.setattr(reply_cache, "parse_lun_paths", lambda wwid, lines: parsed.append(wwid) or parse_lun_paths(wwid, lines))
+    after = readings.read_paths("a|0:0:0:1|sda|64G|renamed|S|V,P\nb|0:0:0:2|sdb|64G|m|S|V,P\n")
+    assert parsed == ["a"]
+    assert after["a"] is before["a"] and after["b"] is before["b"]
 
 
 def printed(maps: list[tuple[str, str]]) -> str:
