@@ -46,7 +46,7 @@ class PathState(NamedTuple):
 
 @dataclass(frozen=True)
 class MapStates:
-    """The maps by WWID, and the paths by WWID and device name. Either all sizes of a LUN are exact, or all are rounded."""
+    """The maps by WWID, and the paths by WWID and device name. Compare sizes only if both are exact, or both are rounded."""
 
     maps: Mapping[str, MapState]
     paths: Mapping[str, Mapping[str, PathState]]

@@ -17,7 +17,7 @@ import msgspec
 
 from apply.multipathd.client import DaemonTimeout
 from apply.multipathd.control import DaemonControl, ReconfigurePending
-from apply.multipathd.map_states import MapStates, PathState
+from apply.multipathd.map_states import MapState, MapStates, PathState
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps.activation import growth_errors
@@ -152,7 +152,7 @@ class MapGuard:
             return []
         try:
             await self._repeat_disabling()  # multipathd may have been idle only because it had not begun. `resume` checks again.
-            after = await self.snapshot()
+            after = await run_in_thread(_with_exact_map_sizes, await self._daemon.read_map_states(), self._kernel)
             last = await self._load()
             await self._store(msgspec.structs.replace(last, rejected=tuple(wwid for wwid in last.rejected if wwid in after.maps)))
         except PathmeshError:
@@ -245,12 +245,27 @@ def _array(live: DaemonSnapshot | None, wwid: str) -> tuple[str, str]:
 
 def _with_exact_sizes(snapshot: MapStates, kernel: KernelSizes) -> MapStates:
     """Return the snapshot with the kernel's sizes, and with the paths that multipathd has refused: `reconfigure` finds them again."""
-    sizes = kernel.map_sizes({wwid: state.device for wwid, state in snapshot.maps.items()})
+    sizes = _map_sizes(snapshot, kernel)
     paths = {wwid: dict(snapshot.paths.get(wwid, {})) for wwid in sizes}
     for device, wwid in kernel.disks_except({device for devices in snapshot.paths.values() for device in devices}).items():
         if wwid in paths:
             paths[wwid][device] = PathState(0, listed=False)
     for devices in paths.values():
-        devices.update({device: path._replace(size=kernel.path_size(device) or 0) for device, path in devices.items()})
-    maps = {wwid: state._replace(size=sizes[wwid]) if wwid in sizes else state for wwid, state in snapshot.maps.items()}
-    return MapStates(maps, {**snapshot.paths, **paths})
+        for device, path in devices.items():
+            size = kernel.path_size(device) or 0
+            if size != path.size:
+                devices[device] = path._replace(size=size)
+    return MapStates(_resized(snapshot.maps, sizes), {**snapshot.paths, **paths})
+
+
+def _with_exact_map_sizes(snapshot: MapStates, kernel: KernelSizes) -> MapStates:
+    """Return the snapshot with the kernel's sizes of the maps alone. That is enough for the second snapshot of `side_effects`."""
+    return MapStates(_resized(snapshot.maps, _map_sizes(snapshot, kernel)), snapshot.paths)
+
+
+def _map_sizes(snapshot: MapStates, kernel: KernelSizes) -> Mapping[str, int]:
+    return kernel.map_sizes({wwid: state.device for wwid, state in snapshot.maps.items()})
+
+
+def _resized(maps: Mapping[str, MapState], sizes: Mapping[str, int]) -> dict[str, MapState]:
+    return {wwid: state._replace(size=sizes.get(wwid, state.size)) for wwid, state in maps.items()}

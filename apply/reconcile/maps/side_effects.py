@@ -28,7 +28,7 @@ class SideEffect(NamedTuple):
 
 
 def side_effects(plan: Plan, before: MapStates, after: MapStates, forced_with_stale_paths: Set[str] = frozenset()) -> list[Finding]:
-    """Return a note for each unrequested difference between the two snapshots."""
+    """Return a note for each unrequested difference between the two snapshots. The sizes of paths are not compared."""
     notes = []
     for wwid in sorted(forced_with_stale_paths & before.maps.keys()):
         message = f"a forced apply may have sent writes of {map_title(wwid, before.maps[wwid])} to another disk through a stale path"
@@ -66,6 +66,8 @@ def is_undone(note: ApplyError, live: DaemonSnapshot | None) -> bool:
 
 
 def _map_changes(plan: Plan, wwid: str, old: MapState, new: MapState) -> Iterator[SideEffect]:
+    if new == old:
+        return
     if 0 < new.size < old.size:
         yield SideEffect(MAP_HARMED, f"the map was shrunk from {old.size} to {new.size} bytes")
     elif new.size > old.size > 0:

@@ -168,6 +168,21 @@ async def test_sizes_that_only_the_kernel_knows_make_an_edit_wait(host: ForeignM
     assert errors(await host.apply(data(), other("13"))) == [("map-at-risk", DATA)]
 
 
+async def test_the_sizes_of_paths_are_read_only_where_they_can_stop_a_reconfigure(host: ForeignMapHost) -> None:
+    """That is in the plan, and immediately before the command. Sizes that multipathd rounds are no side effect."""
+    read = []
+
+    class CountingKernel(Kernel):
+        def path_size(self, dev: str) -> int | None:
+            read.append(dev)
+            return SIZE + 512
+
+    host.extras["sizes"] = CountingKernel({}, {})
+    outcome = await host.apply(data(), other("13"))
+    assert (outcome.state, outcome.changed, outcome.notes) == (ApplyState.IN_SYNC, True, ())
+    assert read.count("sdaa") == 2
+
+
 async def test_a_path_with_a_stale_size_is_not_mistaken_for_a_smaller_lun(host: ForeignMapHost) -> None:
     host.change("sdab", size_bytes=SMALLER, state="faulty")
     (error,) = (await host.apply(data(), other("13"))).errors
