@@ -5,6 +5,7 @@ The order is that of libmultipath/propsel.c: detection, `multipaths`, `overrides
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
 from typing import NamedTuple
 
 from apply.cells.audit.failover import ArraySettings, Setting
@@ -64,6 +65,8 @@ class SettingOrigins:
         self._daemon, self._complete = daemon, complete
         self._files = {path: read_conf(text) for path, text in texts.items()}
         self._by_array: dict[_Array, list[_Level]] = {}
+        self._inherited: dict[tuple[_Array, str], Setting] = {}
+        """The setting of each keyword for the LUNs of an array that lack their own."""
         self._by_lun: dict[str, dict[str, Place]] = {}
         for path, root in self._files.items():
             for section in (section for parent in root.sections("multipaths") for section in parent.sections("multipath")):
@@ -71,8 +74,10 @@ class SettingOrigins:
 
     def of(self, mpath: Map, *, supports_alua: bool | None = None) -> ArraySettings:
         """Return the settings of a map that has paths. `supports_alua` is what its disks state, if that is known."""
-        levels = self._levels_of(mpath.uuid, (*mpath.device, mpath.revision))
-        grouping, prio, failback, retry, detect_prio = (self._select(keyword, levels) for keyword in _DEFAULTS)
+        array = (*mpath.device, mpath.revision)
+        levels = self._levels_of(mpath.uuid, array)
+        select = partial(self._select_for_lun, levels[0], array)
+        grouping, prio, failback, retry, detect_prio = map(select, _DEFAULTS)
 
         if detect_prio.value == "yes":
             prio = _detected_prio(mpath, prio, supports_alua) or prio
@@ -80,20 +85,20 @@ class SettingOrigins:
             prio = Setting(prio.keyword, _DEFAULTS[prio.keyword], FALLBACK)
         ranks_by_alua = prio.value in ("alua", "sysfs")
         # Releases before 0.9.6 do not print this keyword.
-        detects_grouping = self._select("detect_pgpolicy", levels).value == "yes"
+        detects_grouping = select("detect_pgpolicy").value == "yes"
         if detects_grouping and ranks_by_alua and (supports_alua is not None or _has_priorities(mpath)):
-            by_port_group = self._select("detect_pgpolicy_use_tpg", levels).value == "yes"
+            by_port_group = select("detect_pgpolicy_use_tpg").value == "yes"
             grouping = Setting(grouping.keyword, "group_by_tpg" if by_port_group else "group_by_prio", DETECTED)
         elif grouping.value == "group_by_tpg" and not ranks_by_alua:
             grouping = Setting(grouping.keyword, _DEFAULTS[grouping.keyword], FALLBACK)
-        features = self._select("features", levels)
+        features = select("features")
         if QUEUE_FEATURE in features.value.split() and not any("no_path_retry" in level.loaded for level in levels):
             retry = Setting(retry.keyword, "queue", features.origin)
         vendor, product = map(array_name, mpath.device)
         has_entry = any(level.loaded.keys() - NOT_SETTINGS for level in levels if level.otherwise == BUILT_IN)
         settings = [grouping, prio, detect_prio, failback, retry]
         if any(path.dev.startswith("sd") for _, path in mpath.paths()):  # multipathd checks only SCSI disks again
-            recheck = self._select(recheck_wwid.KEYWORD, levels)
+            recheck = select(recheck_wwid.KEYWORD)
             settings.append(Setting(recheck.keyword, recheck.value or "no", recheck.origin))
         return ArraySettings(vendor, product, has_entry, tuple(settings))
 
@@ -135,6 +140,13 @@ class SettingOrigins:
         for key, loaded in reversed(device_entries(self._daemon.config).items()):
             if key.matches(*array):
                 yield _Level(loaded, _written((path, device) for path, device in sections if device_key(device) == key), BUILT_IN)
+
+    def _select_for_lun(self, own: _Level, array: _Array, keyword: str) -> Setting:
+        if keyword in own.loaded:
+            return self._select(keyword, [own])
+        if (array, keyword) not in self._inherited:
+            self._inherited[array, keyword] = self._select(keyword, self._shared_levels(array))
+        return self._inherited[array, keyword]
 
     def _select(self, keyword: str, levels: Iterable[_Level]) -> Setting:
         level = _deciding_level(keyword, levels)
