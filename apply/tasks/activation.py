@@ -39,9 +39,9 @@ class ActiveVolumes(msgspec.Struct, frozen=True):
     online_groups: tuple[str, ...] = ()
 
 
-async def read_active_volumes(host: TaskHost) -> ActiveVolumes:
-    """Return the state with which `activation_notes` compares."""
-    volumes = await run_in_thread(_volumes_by_lun, host.root, await host.devices.disks())
+async def read_active_volumes(host: TaskHost, disks: Sequence[ScsiDevice]) -> ActiveVolumes:
+    """Return the state with which `activation_notes` compares. `disks` are all disks of the host, and must just have been listed."""
+    volumes = await run_in_thread(_volumes_by_lun, host.root, disks)
     return ActiveVolumes(tuple(sorted({name for _, name in volumes})), await run_in_thread(online_groups, host.root))
 
 

@@ -83,7 +83,7 @@ async def _read_or_create_record(context: TaskContext) -> RescanRecord:
         return msgspec.json.decode(context.journal.data, type=RescanRecord)
     disks = await context.host.devices.disks()
     paths, targets = dict(Counter(disk.wwid for disk in disks)), tuple(sorted(running_targets(disks)))
-    record = RescanRecord(paths, len(disks), targets, await read_active_volumes(context.host))
+    record = RescanRecord(paths, len(disks), targets, await read_active_volumes(context.host, disks))
     await context.journal.save(msgspec.json.encode(record))
     failpoint("task.rescan.recorded")
     return record

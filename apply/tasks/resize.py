@@ -89,7 +89,7 @@ async def _grow(context: TaskContext) -> LunSizes:
     host, wwid = context.host, context.task.wwid
     async with context.exclusive():
         if host.programs is not None:
-            await update_record(context.journal, active_before=await read_active_volumes(host))
+            await update_record(context.journal, active_before=await read_active_volumes(host, await host.devices.disks()))
         sizes = await read_sizes(host, wwid)  # an apply may have held the lock for a long time
         if sizes.stale:
             context.report("rescan paths")
