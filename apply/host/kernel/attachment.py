@@ -1,5 +1,6 @@
 """How a block device is attached, from its position in the kernel's device tree."""
 
+import os
 import re
 from pathlib import Path
 
@@ -11,16 +12,26 @@ _SCSI_HOST = re.compile(r"host[0-9]+")
 _FABRICS = {Bus.FC: re.compile(r"rport-[0-9:-]+"), Bus.ISCSI: re.compile(r"session[0-9]+")}
 """The names of the endpoints. They take precedence over a local bus, because a network card can be a USB device."""
 _LOCAL_BUS = re.compile(r"/(?:ata|usb)[0-9]")
+_SCSI_DISK_LINK = re.compile(r"\.\.(/devices/.+/[0-9]+:[0-9]+:[0-9]+:[0-9]+)/block/[^/]+")
 
 
 def attachment_of(sysfs: Path, dev: str) -> Attachment:
     """Return how a block device is attached. Its bus is `UNKNOWN` if the device does not exist."""
-    location = device_location(sysfs, f"{sysfs}/block/{dev}/device")
+    location = _location(sysfs, dev)
     transport = nvme.namespace_transport(sysfs, dev) if dev.startswith("nvme") else ""
     if transport or "/nvme-fabrics/" in location:
         bus = Bus.NVME_PCIE if transport == nvme.PCIE else Bus.NVME_FABRIC
         return Attachment(bus, "", _last_part(nvme.CONTROLLER_NAME, location), location)
     return _attachment_at(location)
+
+
+def _location(sysfs: Path, dev: str) -> str:
+    """Return the place of a block device's `device`. The link of a SCSI disk contains it, which saves resolving two links."""
+    try:
+        match = _SCSI_DISK_LINK.fullmatch(os.readlink(f"{sysfs}/block/{dev}"))  # noqa: PTH115
+    except (OSError, ValueError):
+        match = None
+    return match[1] if match else device_location(sysfs, f"{sysfs}/block/{dev}/device")
 
 
 def controllers_of_namespace(subsystems: nvme.NativeSubsystems, dev: str) -> set[str]:

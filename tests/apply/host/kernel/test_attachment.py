@@ -12,6 +12,7 @@ from agent.features.audit.facts.path_timeouts import TimeoutReader
 from apply.health.identify_paths import identify_path
 from apply.health.unconfigured_luns import is_local
 from apply.host.kernel.attachment import attachment_of
+from apply.host.kernel.files import device_location
 from apply.host.kernel.local_disks import local_disk
 from apply.host.path_facts import Bus
 from apply.host.scsi.listing import list_disks
@@ -101,3 +102,15 @@ def test_a_fabric_takes_precedence_over_the_bus_of_its_network_card(tmp_path: Pa
 
 def test_the_bus_of_an_absent_device_is_unknown(tmp_path: Path) -> None:
     assert attachment_of(tmp_path, "sda")[:3] == attachment_of(tmp_path, "nvme0n1")[:3] == (Bus.UNKNOWN, "", "")
+
+
+def test_the_link_of_a_scsi_disk_gives_the_place_of_its_device(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    place = f"/devices/{CARD}/host3/rport-3:0-1/target3:0:1/3:0:1:7"
+    disk = Path(f"{tmp_path}{place}/block/sda")
+    disk.mkdir(parents=True)
+    (disk / "device").symlink_to("../../../3:0:1:7")
+    (tmp_path / "block").mkdir()
+    (tmp_path / "block/sda").symlink_to(f"..{place}/block/sda")
+    assert device_location(tmp_path, tmp_path / "block/sda/device") == place
+    monkeypatch.setattr("apply.host.kernel.attachment.device_location", None)
+    assert attachment_of(tmp_path, "sda") == (Bus.FC, "host3", "rport-3:0-1", place)
