@@ -1,6 +1,7 @@
 """Running blocking or CPU-heavy work in threads. No other module of the agent starts a thread, but `pathmesh demo` has its own pool.
 
 - `run_in_thread` is the usual case. It uses the event loop's shared pool, which fills with hanging readers if the host's disk hangs.
+- `run_scan` is for the audit's readers of all devices, which take turns in that pool.
 - `run_in_own_thread` is for the work of health and alerts, which must not wait for that pool.
 - `run_query` is for building an answer from memory, for the same reason.
 - `run_uninterrupted` is for writes that must not continue after their caller was cancelled.
@@ -19,6 +20,7 @@ from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from functools import partial
 from queue import SimpleQueue
+from time import monotonic
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 _Params = ParamSpec("_Params")
@@ -26,9 +28,45 @@ _Result = TypeVar("_Result")
 
 MAX_INLINE_TEXT_CHARS = 32 * 1024
 """The longest text, in characters, that is parsed on the event loop. Parsing it blocks the loop for about 10 ms."""
+SCAN_TURN_SECONDS = 0.5
+"""How long a scan that hangs, or is slow, delays the next one."""
 
 run_in_thread = asyncio.to_thread
 """Run a function in the event loop's shared pool. If the caller is cancelled, a call that has started still runs to its end."""
+
+
+class Turns:
+    """A lock that expires after `seconds`, so that a call which hangs stops no other."""
+
+    def __init__(self, seconds: float) -> None:
+        self._seconds = seconds
+        self._ended = threading.Condition()
+        self._expires_at = 0.0
+
+    def run(self, work: Callable[[], _Result]) -> _Result:
+        """Wait for the current turn to end or expire, and call `work`."""
+        with self._ended:
+            while (left := self._expires_at - monotonic()) > 0:
+                self._ended.wait(left)
+            own_expiry = self._expires_at = monotonic() + self._seconds
+        try:
+            return work()
+        finally:
+            with self._ended:
+                if self._expires_at == own_expiry:
+                    self._expires_at = 0.0
+                    self._ended.notify()
+
+
+_scan_turns = Turns(SCAN_TURN_SECONDS)
+
+
+async def run_scan(work: Callable[_Params, _Result], *args: _Params.args, **kwargs: _Params.kwargs) -> _Result:
+    """Like `run_in_thread`, for work that reads thousands of small files. Such calls take turns.
+
+    Threads pass the interpreter's lock to each other at every system call, which takes longer than the calls themselves.
+    """
+    return await run_in_thread(_scan_turns.run, partial(work, *args, **kwargs))
 
 
 async def run_uninterrupted(work: Callable[_Params, _Result], *args: _Params.args, **kwargs: _Params.kwargs) -> _Result:

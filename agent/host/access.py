@@ -14,13 +14,14 @@ import asyncio
 import os
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 from pathlib import Path
 
 from agent.base.settings.schema import STANDALONE_FILE, Settings
 from agent.cluster.view.exclusive_volumes import PeerVolumes
 from agent.host.hba_ports import host_ports
 from apply.files.host_paths import HostPaths
+from apply.health.identify_paths import identify_path
 from apply.host.io_counters import KernelIoCounters
 from apply.host.names import host_names
 from apply.host.nvme_controllers import NvmeControllers, ask_simulated
@@ -45,6 +46,7 @@ from apply.tasks.resize_inspection import inspect_with_resize_risks
 from apply.tasks.retire.stale_paths import stale_path_errors
 from apply.volumes.activation.guard import ActivationGuard
 from apply.volumes.activation.prediction import ActivationPredictor, Elsewhere
+from apply.volumes.direct.disks import HostDisks
 from apply.volumes.direct_use import direct_use, open_paths, paths_used_by_kernel
 from apply.volumes.in_use import HostUsageCheck, UsageCheck
 from apply.volumes.names.obstacles import HostRenameCheck
@@ -80,6 +82,8 @@ class HostAccess:
         self.device_root = simulated_root if simulated_root and not self.is_real and os.path.lexists(simulated_root) else Path("/")
         """The directory whose /sys and /run describe the paths that multipathd lists."""
         self.sysfs = _sysfs_of(self.device_root)
+        self.disks = cache(partial(HostDisks, identify=identify_path))
+        """Returns the disks below one of these roots. The readers share them, so that each disk is identified once."""
         has_own_devices = self.device_root != Path("/") and os.path.lexists(self.device_root / STANDALONE_FILE)
         self.guarded_root = root = self.device_root if has_own_devices else Path("/")
         """The directory whose /dev, /sys, /proc and /etc the guards read."""

@@ -78,7 +78,6 @@ from apply.files.find_multipaths import choose_find_multipaths
 from apply.files.render import render_drop_ins
 from apply.health.baseline import Baseline
 from apply.health.collect import HealthCollector
-from apply.health.identify_paths import identify_path
 from apply.health.links.traffic import TrafficHistory
 from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
 from apply.health.maps.inputs import PollContext
@@ -93,7 +92,7 @@ from apply.multipathd.client import MultipathdClient
 from apply.multipathd.reply_cache import ReplyCache
 from apply.reconcile.reconciler import Reconciler
 from apply.tasks.writes.guard import WriteGuard
-from apply.volumes.direct.disks import HostDisks
+from apply.volumes.inventory.device_cache import SharedDevices
 from apply.volumes.names.model import Rename
 from apply.volumes.unmounts import Unmounts
 from gossip.engine import Engine
@@ -204,7 +203,7 @@ class Host:
             on_presumed_detach=self._record_presumed_detach,
             io_counters=access.io_counters(),
             wrong_disks=self._wrong_disks,
-            identify_device=HostDisks(access.device_root, identify_path).running_identity,
+            identify_device=access.disks(access.device_root).running_identity,
             udev=CachedIdentities(access.sysfs).udev_properties,
             conversation=client.conversation,
             reply_cache=self._reply_cache,
@@ -258,7 +257,7 @@ class Host:
             records,
             SharedSnapshot(partial(self._access.daemon_control, self._reply_cache)),
             trial=lambda: canary_token(view.config, name),
-            devices=self._storage_loop.users.devices,
+            devices=SharedDevices(self._storage_loop.users.devices),
             san_entries=lambda: view.config.san,
             retired=lambda: self._state.tasks.retiring | self._state.tasks.retired,
             unmounts=self._unmounts,

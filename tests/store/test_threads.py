@@ -8,7 +8,7 @@ import threading
 import pytest
 
 from scripts.cluster.patience import patient
-from store.threads import WorkerThread, run_uninterrupted
+from store.threads import Turns, WorkerThread, run_uninterrupted
 
 pytestmark = pytest.mark.anyio
 
@@ -100,3 +100,35 @@ async def test_the_thread_of_a_dropped_worker_ends():
     thread = await WorkerThread("test").run(threading.current_thread)
     thread.join(patient(20))
     assert not thread.is_alive()
+
+
+async def test_calls_take_turns_also_after_a_failure() -> None:
+    turns = Turns(3600.0)
+    running: list[int] = []
+
+    def work() -> int:
+        running.append(1)
+        threading.Event().wait(0.01)  # the other threads may run
+        count = len(running)
+        running.pop()
+        return count
+
+    with pytest.raises(ZeroDivisionError):
+        turns.run(lambda: 1 / 0)
+    async with asyncio.timeout(patient(5)):
+        assert await asyncio.gather(*(asyncio.to_thread(turns.run, work) for _ in range(4))) == [1, 1, 1, 1]
+
+
+async def test_a_call_that_hangs_loses_its_turn() -> None:
+    turns = Turns(0.01)
+    has_begun = threading.Event()
+    may_end = threading.Event()
+
+    def hang() -> bool:
+        has_begun.set()
+        return may_end.wait(patient(5))
+
+    hanging = asyncio.create_task(asyncio.to_thread(turns.run, hang))
+    await asyncio.to_thread(has_begun.wait)
+    await asyncio.to_thread(turns.run, may_end.set)
+    assert await hanging

@@ -16,6 +16,7 @@ class AuditAccess:
         self.is_proxmox_host = access.is_proxmox_host
         self.polled_root = access.polled_root
         self.sysfs = access.sysfs
+        self.disks = access.disks
         self.paths = access.paths
         self.scanned = access.scanned
         self.notes = access.notes

@@ -22,7 +22,7 @@ from apply.volumes.names.users import NameUsers
 from store.errors import PathmeshError
 from store.limits import limit
 from store.text_decoding import escape_undecoded_bytes
-from store.threads import run_in_thread
+from store.threads import run_in_thread, run_scan
 
 READ_SECONDS = 3600.0
 """The interval matters little, because a write that changes a name asks for a reading."""
@@ -42,7 +42,7 @@ class MapNameReader:
         """Return the current facts."""
         access = self._host.access
         filters = await read_filters(root_of(self._host), self._programs if access.is_real and access.has_tools else None)
-        return await run_in_thread(self._facts, filters, await self._generated())
+        return await run_scan(self._facts, filters, await self._generated())
 
     async def _generated(self) -> dict[str, str]:
         texts = await run_in_thread(_files_without_luns, self._host.access.paths)

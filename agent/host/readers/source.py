@@ -11,7 +11,7 @@ from agent.cluster.view.reported_cells import ReportedCells
 from agent.host.readers.access import AuditAccess
 from apply.cells.audit.facts import Facts, FactsT
 from apply.multipathd.topology import DaemonSnapshot
-from apply.volumes.inventory.device_cache import DeviceCache
+from apply.volumes.inventory.device_cache import SharedDevices
 from apply.volumes.unannounced_use import UnannouncedUse
 from apply.volumes.unmounts import Unmounts
 from store.document import Options
@@ -43,7 +43,7 @@ class AuditHost(NamedTuple):
     """Whether this is the single reading of `pathmesh audit --local`."""
     trial: Callable[[], str] = str
     """Returns the token of the trial in which this node is a canary, or an empty string."""
-    devices: DeviceCache | None = None
+    devices: SharedDevices | None = None
     """The cache for an `Inventory` that visits all devices. It is emptied before a requested reading."""
     san_entries: Callable[[], Mapping[str, Options]] = dict
     """Returns the configuration's entries about the SAN, which include the acceptances."""

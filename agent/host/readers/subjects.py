@@ -35,6 +35,7 @@ class SubjectReader:
     def __init__(self, source: Source, host: AuditHost, on_change: Callable[[], None]) -> None:
         self._name = source.facts.SUBJECT
         self._reader = source.reader(host)
+        self._devices = host.devices
         self._on_change = on_change
         self._lock = asyncio.Lock()
         self._serves_request = False
@@ -83,6 +84,8 @@ class SubjectReader:
 
     async def _read_and_publish(self, requested: bool) -> Facts:
         applies = self._applies
+        if self._devices is not None:
+            self._devices.begin_reading()
         try:
             facts = await self._reader.read(requested)
         except Exception as error:

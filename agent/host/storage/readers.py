@@ -70,7 +70,8 @@ class StorageReaders:
         if root is None:
             return None
         users = self._storage_loop.users  # its scans of devices and processes are shared, because they are expensive
-        scan = partial(self._scan_direct_disks, root, DirectDiskScanner(root, identify_path, users.open_files, users.devices))
+        scanner = DirectDiskScanner(root, identify_path, users.open_files, users.devices, disks=self._access.disks(root))
+        scan = partial(self._scan_direct_disks, root, scanner)
         names = GuestNames(settings.proxmox_dir, HostProgramRunner(), time.monotonic, wake_poll) if settings.proxmox_dir else None
         return DirectDiskReader(scan, settings.multipath.poll_interval_ms / 1000, wake_poll, names=names)
 

@@ -54,7 +54,8 @@ class HostDisks:
     def possible_paths(self) -> list[Disk]:
         """Return the disks that can be paths of a LUN. Raises OSError if sysfs is unreadable."""
         keys = [(dev, inode) for dev, inode in disks.inodes(self._sysfs.root).items() if _DISK.fullmatch(dev)]
-        read = {key: self._cache[key] if key in self._cache else self._read_disk(key[0]) for key in keys}
+        cached = self._cache  # a reader in another thread may replace it
+        read = {key: cached[key] if key in cached else self._read_disk(key[0]) for key in keys}
         self._cache = {key: disk for key, disk in read.items() if disk is None or disk.is_identified}  # udev may need more time
         return [disk for disk in read.values() if disk is not None]
 

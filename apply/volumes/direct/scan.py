@@ -48,7 +48,7 @@ class _Path(NamedTuple):
 class DirectDiskScanner:
     """Finds the path devices in use on the host whose /sys, /proc, /dev and /run are below `root`.
 
-    An agent passes the `open_files` and the `devices` that its scans share.
+    An agent passes the `open_files`, the `devices` and the `disks` that its scans share.
     """
 
     def __init__(
@@ -58,12 +58,13 @@ class DirectDiskScanner:
         open_files: OpenFileScanner | None = None,
         devices: DeviceCache | None = None,
         sleep: Callable[[float], None] = time.sleep,
+        disks: HostDisks | None = None,
     ) -> None:
         self._root = root
         self._open_files = open_files or OpenFileScanner(root)
         self._devices = devices
         self._sleep = sleep
-        self._disks = HostDisks(root, identify)
+        self._disks = disks or HostDisks(root, identify)
         self._access_states = AccessStates(lambda dev: access_state(root / "sys", dev))
         self._processes = OpenFiles()
         """The part of the last scan of all processes that concerns the paths."""

@@ -16,6 +16,7 @@ import threading
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 from apply.host.kernel import disks
@@ -116,3 +117,26 @@ class DeviceCache:
             return disks.inodes(self.root / "sys")
         except OSError:
             return {}
+
+
+class SharedDevices:
+    """The view of a `DeviceCache` for readers that run at the same time, such as those of an audit.
+
+    Without events, each of them would read all devices. Instead they share the facts that were read since the last `begin_reading`.
+    """
+
+    def __init__(self, devices: DeviceCache) -> None:
+        self.root = devices.root
+        self._devices = devices
+        self._begin_shared_scan: Callable[[], dict[str, DeviceFacts]] = devices.begin_scan
+
+    def begin_reading(self) -> None:
+        """Drop the shared facts. Each reader must call this when its reading begins, so that it gets no older fact."""
+        self._begin_shared_scan = cache(self._devices.begin_scan)
+
+    def begin_scan(self) -> dict[str, DeviceFacts]:
+        """Return the facts as `DeviceCache.begin_scan` does."""
+        return self._devices.begin_scan() if self._devices.is_listening else self._begin_shared_scan()
+
+
+CachedDevices = DeviceCache | SharedDevices

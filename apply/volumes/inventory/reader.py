@@ -22,7 +22,7 @@ from apply.host.kernel.system import source_of
 from apply.host.udev_database import record_properties
 from apply.host.zfs_pools import imported_pools
 from apply.volumes.inventory.claims import kernel_claims
-from apply.volumes.inventory.device_cache import DeviceCache, DeviceFacts
+from apply.volumes.inventory.device_cache import CachedDevices, DeviceFacts
 from apply.volumes.inventory.ext4 import Ext4Mounts
 from apply.volumes.inventory.loop_devices import backing_numbers
 from apply.volumes.inventory.model import MAP_UUID, BlockDevice, Use, UseKind
@@ -44,7 +44,7 @@ class Inventory:
     A periodic scan passes the agent's `cache`, which is ignored if it belongs to another root, as on a simulated host.
     """
 
-    def __init__(self, root: Path, cache: DeviceCache | None = None) -> None:
+    def __init__(self, root: Path, cache: CachedDevices | None = None) -> None:
         self.root = root
         self._cache = cache
         self._files = KernelFiles(root)

@@ -11,7 +11,7 @@ from apply.volumes.boot.entries import device_path, present_device, read_entries
 from apply.volumes.boot.systemd_syntax import logical_lines
 from apply.volumes.boot.units import path_of
 from apply.volumes.in_use import refers_to_name
-from apply.volumes.inventory.device_cache import DeviceCache
+from apply.volumes.inventory.device_cache import CachedDevices
 from apply.volumes.inventory.model import BlockDevice, Process, UseKind
 from apply.volumes.inventory.processes import Processes
 from apply.volumes.inventory.reader import Inventory, describe_unread
@@ -32,7 +32,7 @@ _DESCRIPTION = re.compile(r"Description\s*=")
 class NameUsers:
     """The users on the host below `root`. Facts are read on first use, so create an instance for each check. All calls block."""
 
-    def __init__(self, root: Path, systemd: SystemdState, cache: DeviceCache | None = None) -> None:
+    def __init__(self, root: Path, systemd: SystemdState, cache: CachedDevices | None = None) -> None:
         self._root = root
         self._systemd = systemd
         self._inventory = Inventory(root, cache)

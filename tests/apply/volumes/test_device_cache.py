@@ -11,7 +11,7 @@ import pytest
 
 from apply.host.device_mapper import read_open_counts
 from apply.host.kernel.files import KernelFiles
-from apply.volumes.inventory.device_cache import SETTLE_SECONDS, DeviceCache
+from apply.volumes.inventory.device_cache import SETTLE_SECONDS, DeviceCache, SharedDevices
 from apply.volumes.inventory.open_files import MAX_PAUSE_SECONDS, MIN_PAUSE_SECONDS, PAUSE_FACTOR, OpenFileScanner
 from apply.volumes.inventory.reader import Inventory
 
@@ -159,6 +159,22 @@ def test_without_events_a_removed_disk_has_no_number(host: Host) -> None:
     without_events(host)
     shutil.rmtree(host.block / "sda")
     assert Inventory(host.root, host.cache).device("sda").number == ""
+
+
+@pytest.mark.parametrize("has_events", [False, True])
+def test_readers_share_their_facts_until_an_event_or_the_next_reading(host: Host, read: set[str], has_events: bool) -> None:
+    host.cache.set_listening(has_events)
+    shared = SharedDevices(host.cache)
+    shared.begin_reading()
+    Inventory(host.root, shared).mapper_devices()
+    read.clear()
+    assert Inventory(host.root, shared).device("dm-1").holders == () and not read
+    host.stack("dm-2", "dm-1")
+    if has_events:
+        host.cache.expire("dm-2")
+    else:
+        shared.begin_reading()
+    assert Inventory(host.root, shared).device("dm-1").holders == ("dm-2",)
 
 
 def test_a_failed_read_is_repeated_and_reported_in_every_scan(host: Host) -> None:

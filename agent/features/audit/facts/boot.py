@@ -47,7 +47,7 @@ from apply.volumes.boot.units import Units
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.usage import can_run_guests
 from store.errors import UnavailableError
-from store.threads import run_in_thread
+from store.threads import run_in_thread, run_scan
 
 GUEST_SCAN_SECONDS = 3600
 """How often all processes and guest configurations are scanned while the active volumes stay the same."""
@@ -235,7 +235,7 @@ class BootLunReader:
     async def _guest_groups(self, requested: bool) -> tuple[list[GuestGroup], str]:
         """Return the guests' active volume groups, and the reason if there may be more."""
         inventory = Inventory(self._root, self._host.devices)
-        active = await run_in_thread(active_groups, inventory)
+        active = await run_scan(active_groups, inventory)
         self._active_uuids = frozenset(group.uuid for group in active)
         luns = {lun for group in active for lun in group.luns}
         self._of_peers = OfPeers(luns_of_guests(self._host.cells, self._host.node, luns), self._groups_of_peers())

@@ -16,7 +16,7 @@ from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.maps.boot_claims import disk_claims
 from apply.tasks.inspection.boot_files import SYSTEM_MOUNTS, read_references
 from apply.volumes.inventory.reader import Inventory, describe_unread
-from store.threads import run_in_thread
+from store.threads import run_in_thread, run_scan
 
 _BY_CONTENT = tuple(f"/dev/disk/by-{kind}/" for kind in ("uuid", "label", "partuuid", "partlabel"))
 
@@ -30,7 +30,7 @@ class DiskClaimReader:
 
     async def read(self, requested: bool) -> DiskClaimFacts:
         """Return the current facts."""
-        return await run_in_thread(self._facts, await self._host.snapshot())
+        return await run_scan(self._facts, await self._host.snapshot())
 
     def _facts(self, snapshot: DaemonSnapshot) -> DiskClaimFacts:
         by_content, by_name = set[str](), set[str]()

@@ -18,7 +18,7 @@ from apply.reconcile.setting_origins import SettingOrigins
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.inventory.removed_disks import volumes_on_removed_disks
 from store.errors import PathmeshError, abbreviate_list
-from store.threads import run_in_thread
+from store.threads import run_scan
 
 MAX_TARGETS = 4
 """For how many targets a cure lists the commands."""
@@ -37,8 +37,8 @@ class FailoverReader:
             daemon = await self._host.snapshot()
         except PathmeshError as error:
             unknown = sanitize(error.message)
-        facts = await run_in_thread(failover_facts, root / "sys", access.paths, daemon)
-        volumes = await run_in_thread(volumes_on_removed_disks, Inventory(root, self._host.devices))
+        facts = await run_scan(failover_facts, root / "sys", access.paths, daemon)
+        volumes = await run_scan(volumes_on_removed_disks, Inventory(root, self._host.devices))
         if volumes:
             facts = replace(facts, on_removed_disks=abbreviate_list([sanitize(name) for name in volumes], 3))
         return replace(facts, maps_unknown=unknown, simulated=not access.is_real)

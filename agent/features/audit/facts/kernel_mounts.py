@@ -22,7 +22,7 @@ from apply.host.path_facts import Bus
 from apply.host.udev_database import udev_properties
 from apply.multipathd.topology import sanitize
 from apply.volumes.boot.backing import Backings, native_wwid
-from apply.volumes.inventory.device_cache import DeviceCache
+from apply.volumes.inventory.device_cache import CachedDevices
 from apply.volumes.inventory.model import vg_in_dm_name
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from store.errors import UsageError
@@ -110,7 +110,7 @@ class _MountScan:
 
 
 def active_pools(
-    root: Path, boot_id: str, before: Iterable[CurrentMount], open_pools: Mapping[str, bool | None], cache: DeviceCache | None = None
+    root: Path, boot_id: str, before: Iterable[CurrentMount], open_pools: Mapping[str, bool | None], cache: CachedDevices | None = None
 ) -> list[CurrentMount]:
     """Return the active thin pools, without tokens. `open_pools` is as in `UnannouncedUse`, and `before` applies where it has no answer."""
     cached = Inventory(root, cache)
@@ -133,7 +133,7 @@ def active_pools(
     return pools
 
 
-def active_snapshots(root: Path, boot_id: str, cache: DeviceCache | None = None) -> list[CurrentMount]:
+def active_snapshots(root: Path, boot_id: str, cache: CachedDevices | None = None) -> list[CurrentMount]:
     """Return the active copy-on-write snapshots. Thin snapshots belong to their pool, and Proxmox VE's `snap_` volumes are plain."""
     inventory = Inventory(root, cache)
     backings = Backings(inventory, identify_path)

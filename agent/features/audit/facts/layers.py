@@ -64,7 +64,7 @@ from apply.volumes.usage import can_run_guests
 from store.codes.host import PROGRAM_FAILED
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP, STORAGE
-from store.threads import run_in_thread
+from store.threads import run_in_thread, run_scan
 
 _SIMULATED = returns("the simulated host restores it from its LUN file")
 _LVM_FILES = ("/etc/lvm/lvm.conf", "/etc/lvm/lvmlocal.conf", "/etc/lvm/devices/system.devices", "/usr/sbin/lvm", HOSTNAME)
@@ -114,7 +114,7 @@ class LayerReader:
         if not shows_mounts(self._host):
             return LayerFacts()
         logins = await self._facts_of(BootFacts, fresh=requested)  # before the scan, while a request is still reading them
-        scan = await run_in_thread(self._scan)
+        scan = await run_scan(self._scan)
         earlier, self._sessions = self._sessions, [(session.number, session.target) for session in scan.sessions]
         if not requested and earlier not in (None, self._sessions):
             logins = await self._facts_of(BootFacts, fresh=True)
@@ -122,7 +122,7 @@ class LayerReader:
             return LayerFacts()
         answers = await self._ask(scan, BootFacts() if scan.is_simulated else logins)
         lvm = await self._ask_lvm(scan) if scan.groups and not scan.is_simulated else LvmAnswer()
-        return await run_in_thread(partial(_walk, scan, answers, lvm, is_local=self._host.is_local))
+        return await run_scan(partial(_walk, scan, answers, lvm, is_local=self._host.is_local))
 
     def _scan(self) -> _Scan:
         root, backings = self._root, Backings(Inventory(self._root, self._host.devices), identify_path)

@@ -39,7 +39,7 @@ from apply.volumes.unmounts import Unmounts
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
 from store.health.cells import AUDIT_FACTS
-from store.threads import run_in_thread
+from store.threads import run_in_thread, run_scan
 
 TICK_SECONDS = 10.0
 """How often the host is scanned while a LUN is late. Otherwise it is scanned when its maps or mounts change, and after `SCAN_SECONDS`."""
@@ -115,7 +115,7 @@ class NeededLunReader:
             self._guests, self._guests_unknown = await read_boot_guests(host, self._programs)
             self._guests_read_at = now
         retired = await self._retired_luns()
-        state = await run_in_thread(self._scan, clocks.boot, retired, self._mounted_elsewhere() if absent else ())
+        state = await run_scan(self._scan, clocks.boot, retired, self._mounted_elsewhere() if absent else ())
         is_booting = self._is_booting(clocks.steady)
         is_starting = is_booting or now - self._first_read_at < LOGIN_SECONDS
         origins, copies = self._find_copies(state, Acceptances(san_entries), is_booting)

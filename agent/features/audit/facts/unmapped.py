@@ -15,7 +15,6 @@ from apply.cells.unmapped import Cause, Obstacle, UnmappedDisk, UnmappedFacts, U
 from apply.files.allow_list_file import read_allow_list
 from apply.files.audit.claimed_disks import software_of
 from apply.files.render import MAIN_DROP_IN
-from apply.health.identify_paths import identify_path
 from apply.host.identity.path_identity import parse_path_identity
 from apply.host.identity.transports import is_in_session
 from apply.host.kernel import disks, nvme
@@ -27,11 +26,11 @@ from apply.tasks.inspection.boot_files import LunNames, Reference, read_referenc
 from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.tasks.inspection.stack import find_users, read_stack
 from apply.volumes.boot.logins import volume_platform
-from apply.volumes.direct.disks import Disk, HostDisks
+from apply.volumes.direct.disks import Disk
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.usage import can_run_guests
 from store.limits import limit
-from store.threads import run_in_thread
+from store.threads import run_in_thread, run_scan
 
 READ_SECONDS = 120.0
 _MAX_TEXTS = 3
@@ -49,7 +48,7 @@ class UnmappedReader:
         self._host = host
         self._root = root_of(host)
         self._sysfs = self._root / "sys"
-        self._disks = HostDisks(self._root, identify_path)
+        self._disks = host.access.disks(self._root)
         self._programs = host.access.programs.sibling()
 
     def is_due(self) -> bool:
@@ -65,13 +64,13 @@ class UnmappedReader:
         groups = host.cells.maps(host.node).groups
         mapped = {wwid for situation, wwids in groups.items() if situation.fields.state != "missing" for wwid in wwids}
         listed = {dev: lun.wwid for lun in host.cells.visible_luns(host.node) if not lun.local for dev in (lun.devs or "").split()}
-        luns = await run_in_thread(self._unmapped_luns, mapped, listed)
+        luns = await run_scan(self._unmapped_luns, mapped, listed)
         if not luns:
             return UnmappedFacts()
         state = host.cells.node_facts(host.node).daemon
         daemon = None if state in _WITHOUT_DAEMON else await host.snapshot()
         guests, unknown = await self._guests()
-        return await run_in_thread(self._facts, luns, daemon or state, guests, unknown, host.retired())
+        return await run_scan(self._facts, luns, daemon or state, guests, unknown, host.retired())
 
     def _unmapped_luns(self, mapped: Collection[str], listed: Mapping[str, str]) -> dict[str, list[Disk]]:
         """Return the paths of each SAN LUN without a map. `listed` has multipathd's WWID by device, which takes precedence."""
@@ -139,7 +138,7 @@ class UnmappedReader:
         """Return all disks that are in no map, and their path identities. Local disks count, because an exception may admit them too."""
         devices, identities, sysfs = {}, {}, self._sysfs
         for dev in names:
-            if not dev.startswith(("sd", "nvme")) or not (number := disks.number(sysfs, dev)) or disks.is_path_of_map(sysfs, dev):
+            if not dev.startswith(("sd", "nvme")) or disks.is_path_of_map(sysfs, dev) or not (number := disks.number(sysfs, dev)):
                 continue
             properties = udev_properties(number, self._root)
             wwid = wwids.get(dev) or properties.get("ID_SERIAL") or disks.wwid(sysfs, dev)

@@ -10,7 +10,7 @@ are not checked.
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cached_property
+from functools import cache, cached_property, partial
 
 from agent.features.audit.layers.controllers import Controllers
 from agent.features.audit.layers.model import Layer, any_objection, fails, not_checked, returns, unreadable, with_objection
@@ -70,6 +70,7 @@ class Wires:
         self.controllers = controllers
         self._boot = boot
         self._sysfs = boot.root / "sys"
+        self._driver_of = cache(partial(scsi_hosts.driver_of, self._sysfs))
         self._facts = facts
         self._network = network
         self._details = sessions
@@ -85,7 +86,7 @@ class Wires:
         if controllers := self.controllers.of_disk(disk):
             return controllers
         attachment = attachment_of(self._sysfs, disk)
-        driver = sanitize(scsi_hosts.driver_of(self._sysfs, attachment.scsi_host)) or attachment.bus.name.lower()
+        driver = sanitize(self._driver_of(attachment.scsi_host)) or attachment.bus.name.lower()
         verdict = self._adapter_verdict(disk, attachment, driver)
         return [self._adapters.setdefault((driver, verdict), Layer(Kind.ADAPTER, driver, verdict))]
 

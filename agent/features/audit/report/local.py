@@ -1,5 +1,6 @@
 """The audit of one host without an agent. It uses the agent's readers once, in monitor mode, and keeps their records in memory."""
 
+import math
 import os
 import time
 from asyncio import gather, sleep
@@ -25,7 +26,7 @@ from agent.host.readers.access import AuditAccess
 from agent.host.readers.connections import CONNECTIONS
 from agent.host.readers.runner import READ_TIMEOUT_SECONDS, ReaderRunner
 from agent.host.readers.snapshots import SharedSnapshot
-from agent.host.readers.source import AuditHost
+from agent.host.readers.source import AuditHost, root_of
 from agent.host.readers.subjects import subject_readers
 from agent.host.storage.namespace_users import namespace_users, with_namespace_users
 from agent.host.storage.users import UserScanner
@@ -43,7 +44,9 @@ from apply.health.ports import PortCollector
 from apply.host.kernel.nvme_subsystems import NvmeSysfs
 from apply.host.kernel.system import shows_devices
 from apply.multipathd.client import MultipathdClient
+from apply.multipathd.reply_cache import ReplyCache
 from apply.volumes.direct.scan import DirectDiskScanner, confirm_uses
+from apply.volumes.inventory.device_cache import DeviceCache, SharedDevices
 from store.errors import PathmeshError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.kv import MemoryRecords
@@ -60,6 +63,7 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
     settings, name, records = replace(settings, multipath=multipath), settings.node.name, MemoryRecords()
     client = MultipathdClient(multipath.socket, multipath.program, multipath.query_timeout_ms / 1000, read_only=True, must_see_daemon=True)
     access = AuditAccess(HostAccess(name, settings, client))
+    replies = ReplyCache()
     collector = HealthCollector(
         client,
         records,
@@ -68,10 +72,13 @@ async def local_report_json(settings: Settings, *, strict: bool = False, invento
         nvme=NvmeSysfs(access.sysfs.root).scan,
         ports=PortCollector(port_sysfs(settings.simulated_root), records, path_ends),
         notes=access.notes,
+        reply_cache=replies,
     )
     polled = await _with_users(await collector.poll(), access)
     direct = await _scan_direct_disks(access, collector)
-    host = AuditHost(name, settings, access, GivenCells({name: polled}), records, SharedSnapshot(access.daemon_control), is_local=True)
+    snapshot = SharedSnapshot(partial(access.daemon_control, replies))
+    host = AuditHost(name, settings, access, GivenCells({name: polled}), records, snapshot, is_local=True)
+    host = host._replace(devices=SharedDevices(DeviceCache(root_of(host), math.inf)))
     subjects = subject_readers((*SOURCES, CONNECTIONS), host, lambda: None)
     readers = ReaderRunner([subject.job for subject in subjects])
     _, reasons = await gather(readers.refresh(READ_TIMEOUT_SECONDS), read_reasons(host, polled))
@@ -129,7 +136,7 @@ async def _scan_direct_disks(access: AuditAccess, collector: HealthCollector) ->
     root = access.polled_root
     if root is None or not shows_devices(root):
         return None
-    scan = partial(DirectDiskScanner(root, identify_path).scan, collector.mapped_paths(), full=True)
+    scan = partial(DirectDiskScanner(root, identify_path, disks=access.disks(root)).scan, collector.mapped_paths(), full=True)
     first = await run_in_thread(scan)
     if not first.disks:
         return first

@@ -1,6 +1,7 @@
 """The audit's rules for NVMe namespaces that compare the nodes, or that apply after a boot."""
 
 import shutil
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -38,6 +39,7 @@ from apply.files.host_paths import HostPaths
 from apply.health.identify_paths import identify_path
 from apply.tasks.inspection.boot_files import Reference
 from apply.volumes.boot.backing import Backings
+from apply.volumes.direct.disks import HostDisks
 from apply.volumes.inventory.reader import Inventory
 from store.codes.audit.mounts import FILE_SYSTEM_COPIED, LUN_MISSING_AFTER_BOOT, MOUNT_MISSING_AFTER_BOOT
 from store.health.cells import NODE_FACTS, STORAGE, Cell
@@ -218,6 +220,7 @@ async def test_several_devices_of_a_namespace_show_that_native_multipath_is_off(
     )
     audit_host = host.audit_host()
     audit_host.retired = set
+    audit_host.access.disks = partial(HostDisks, identify=identify_path)
     [group] = (await UnmappedReader(audit_host).read(True)).groups
     assert group.native_is_off is expected
 

@@ -1,6 +1,7 @@
 """What forbids the advice to create a map, read from the recorded tree of a real host whose maps have been removed."""
 
 from collections import Counter
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -10,6 +11,7 @@ from agent.features.audit.facts.unmapped import UnmappedReader
 from agent.host.readers.source import AuditHost
 from apply.cells.node_facts import NodeFacts
 from apply.files.host_paths import HostPaths
+from apply.health.identify_paths import identify_path
 from apply.host.kernel import disks
 from apply.host.kernel.files import KernelFiles
 from apply.host.run_command import HostProgramRunner
@@ -44,6 +46,7 @@ async def examined(root, files=None, *, retired=(), is_proxmox_host=False, has_m
     settings = SimpleNamespace(simulated_root=root, proxmox_dir=None)
     paths, programs = HostPaths(root / "etc/multipath", root / "state"), HostProgramRunner(read_only=True)
     access = SimpleNamespace(is_real=False, programs=programs, paths=paths, is_proxmox_host=is_proxmox_host)
+    access.disks = partial(HostDisks, identify=identify_path)
     host = AuditHost("n1", settings, access, WithoutDaemon({"n1": []}), None, None, retired=lambda: retired)
     facts = await UnmappedReader(host).read(requested=True)
     return next((group for group in facts.groups if WWID in (lun.wwid for lun in group.luns)), None)

@@ -11,6 +11,8 @@ from agent.host.readers.subjects import REREADING, STILL_READING, SubjectReader,
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.files import FileFacts
 from apply.cells.audit.layers import LayerFacts
+from apply.volumes.inventory.device_cache import DeviceCache, SharedDevices
+from apply.volumes.inventory.reader import Inventory
 from scripts.golden.host.audit import FILE_FACTS
 from store.errors import UnavailableError
 from tests.support.waiting import until
@@ -19,7 +21,7 @@ pytestmark = pytest.mark.anyio
 
 
 def subject_of(read, on_change=lambda: None):
-    return SubjectReader(Source(FileFacts, lambda _: SimpleNamespace(read=read)), None, on_change)
+    return SubjectReader(Source(FileFacts, lambda _: SimpleNamespace(read=read)), AuditHost("n1", *[None] * 5), on_change)
 
 
 async def test_facts_are_sent_only_when_they_change_and_survive_a_reader_that_hangs():
@@ -103,3 +105,24 @@ async def test_a_reader_shares_the_reading_of_another_subject_but_not_facts_that
     assert (used, len(answers)) == ([FILE_FACTS, FILE_FACTS], 2)
     await readers.refresh(10)
     assert len(used) == 2 and "denied" in read_facts(layers.cell, LayerFacts).error
+
+
+async def test_a_reading_gets_no_device_from_an_earlier_one(tmp_path):
+    devices = SharedDevices(DeviceCache(tmp_path, 300.0))
+    name_file = tmp_path / "sys/block/dm-0/dm/name"
+    name_file.parent.mkdir(parents=True)
+    (tmp_path / "sys/block/dm-0/dev").write_text("253:0")
+    names = []
+
+    async def read(requested):
+        names.append(Inventory(tmp_path, devices).device("dm-0").name)
+        name_file.write_text("changed meanwhile")
+        names.append(Inventory(tmp_path, devices).device("dm-0").name)
+        return FILE_FACTS
+
+    host = AuditHost("n1", *[None] * 5, devices=devices)
+    subject = SubjectReader(Source(FileFacts, lambda _: SimpleNamespace(read=read)), host, lambda: None)
+    for name in ("old", "new"):
+        name_file.write_text(name)
+        await subject.job.read(False)
+    assert names == ["old", "old", "new", "new"]
