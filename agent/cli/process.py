@@ -1,8 +1,10 @@
 """The wrapper around every command. It prepares the standard streams and turns errors into exit statuses."""
 
+import gc
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from io import TextIOWrapper
 
 from agent.cli.errors import EXIT_FAILED, exit_status
@@ -27,6 +29,19 @@ def run_command(console: Console, command: Callable[[], object]) -> int:
         _finish_results(console, has_succeeded=False)
         console.error(error)
         return exit_status(error)
+
+
+@contextmanager
+def large_import() -> Iterator[None]:
+    """Keep the garbage collector away from the modules that the block imports. They last as long as the process."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        if was_enabled:
+            gc.enable()
 
 
 def _run(console: Console, command: Callable[[], object]) -> int:

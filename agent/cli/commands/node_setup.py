@@ -9,6 +9,7 @@ import click
 
 from agent.cli.base import CliUsageError, Command, CommandGroup, exit_with
 from agent.cli.errors import EXIT_FAILED
+from agent.cli.process import large_import
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_value
 
@@ -142,7 +143,8 @@ def agent(console: Console) -> None:
     The systemd unit runs this command.
     """
     settings = console.settings()
-    from agent.main import run_daemon
+    with large_import():
+        from agent.main import run_daemon
 
     exit_with(run_daemon(settings))
 

@@ -12,6 +12,7 @@ from agent.cli.base import CliUsageError, CommandGroup, exit_with
 from agent.cli.commands.audit.outline import blocking_checks
 from agent.cli.commands.audit.text import RECORD_FIELDS, records, report_lines
 from agent.cli.errors import EXIT_FAILED, AgentUnreachable
+from agent.cli.process import large_import
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.terminal.console import Console
 from agent.cli.terminal.output import format_value
@@ -129,7 +130,9 @@ def _local_report(console: Console, *, strict: bool, inventory: bool) -> "AuditR
     from agent.base.settings.file import check_settings
     from agent.base.settings.schema import Settings
     from agent.base.standalone import scratch_directory
-    from agent.features.audit.report.local import local_report_json
+
+    with large_import():
+        from agent.features.audit.report.local import local_report_json
 
     if (scratch := scratch_directory()) is not None:  # as under the agent's unit, the readers put their temporary files there
         scratch.mkdir(exist_ok=True)
