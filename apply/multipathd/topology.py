@@ -432,6 +432,11 @@ class DaemonSnapshot:
         """The effective options of each LUN's own section, by WWID."""
         return self.config.luns()
 
+    @property
+    def devices_in_maps(self) -> set[str]:
+        """The path devices of all maps."""
+        return {path.dev for mpath in self.maps.values() for _, path in mpath.paths()}
+
     def disks_without_map(self, wwids: Iterable[str]) -> dict[str, Mapping[str, str]]:
         """Return the path devices of those of these LUNs that have paths but no map, by WWID."""
         return {wwid: self.lun_paths[wwid].hcil for wwid in sorted(wwids) if wwid in self.lun_paths and wwid not in self.maps}

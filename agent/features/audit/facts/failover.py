@@ -91,7 +91,7 @@ def _alua(sysfs: Path, devices: Sequence[str]) -> str:
 
 def _unmapped(sysfs: Path, daemon: DaemonSnapshot | None) -> Iterator[str]:
     """Yield the WWIDs that several disks have, none of which is a path of a map. The kernel keeps the maps of a stopped multipathd."""
-    in_maps = {path.dev for mpath in daemon.maps.values() for _, path in mpath.paths()} if daemon is not None else set()
+    in_maps = daemon.devices_in_maps if daemon is not None else set()
     wwids = Sysfs(sysfs).disks_except(in_maps)
     mapped = set(daemon.maps) if daemon is not None else set()
     mapped.update(wwid for dev, wwid in wwids.items() if disks.is_path_of_map(sysfs, dev))

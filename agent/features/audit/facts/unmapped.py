@@ -105,8 +105,11 @@ class UnmappedReader:
         retired: Collection[str],
     ) -> UnmappedFacts:
         """Return the facts. `daemon` is multipathd's state if it is not running. Raises OSError or WwidsError."""
-        names = sorted(disks.inodes(self._sysfs))
-        devices, identity_of = self._path_devices(names, {disk.dev: wwid for wwid, paths in luns.items() for disk in paths})
+        names = disks.inodes(self._sysfs).keys()
+        wwids = {disk.dev: wwid for wwid, paths in luns.items() for disk in paths}
+        # multipathd may still list a deleted path, whose name now belongs to one of these LUNs.
+        in_maps = daemon.devices_in_maps - wwids.keys() if isinstance(daemon, DaemonSnapshot) else set()
+        devices, identity_of = self._path_devices(sorted(names - in_maps), wwids)
         has_powerpath = any(name.startswith("emcpower") for name in names)  # it holds no path that it uses
         platform = volume_platform(self._root)
         rules, host_paths = None, self._host.access.paths
