@@ -45,7 +45,7 @@ def services(evidence: AuditEvidence) -> Iterator[Result]:
                 continue
             checked += 1
             if daemon.start is Start.ON_DEMAND:
-                yield Note(node, f"{daemon.unit} is disabled, but iscsiadm starts it through `iscsid.startup` in iscsid.conf")
+                yield Note(node, f"{daemon.unit} is disabled, but iscsiadm starts it through iscsid.startup in iscsid.conf")
             elif daemon.stays_stopped:
                 yield service_warning(node, daemon)
         yield from examined(node, checked)
@@ -140,7 +140,7 @@ class _NodeLogins:
             )
         if facts.guests_unknown:
             return NotChecked(node, facts.guests_unknown)
-        return Note(node, f"only Pathmesh logs in to {name}, and remote-fs.target waits for that only if fstab needs its LUN. {cure}")
+        return Note(node, f"only Pathmesh logs in to {name}, and remote-fs.target waits for that only if fstab needs its LUN", step=cure)
 
     def _obstacles(self, logins: Logins, target: str) -> Iterator[Warn]:
         """Yield the reasons why open-iscsi does not log in a session at boot."""

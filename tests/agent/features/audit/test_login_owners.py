@@ -114,8 +114,9 @@ async def test_the_agents_login_can_make_the_pool_skip_its_own(host):
 async def test_the_agents_login_is_too_late_for_a_guest_that_starts_at_boot(host, startups, files, kinds):
     found = [result for result in await results(host, startups, files, logging_in()) if not isinstance(result, Examined)]
     assert list(map(type, found)) == kinds
+    assert not any("`" in result.text for result in found if isinstance(result, Note)), "only a step can offer a command"
     cure = "systemctl enable" if "manual" not in startups else "-n node.startup -v automatic"
-    assert all(cure in (result.cure if isinstance(result, Warn) else result.text) for result in found if not isinstance(result, NotChecked))
+    assert all(cure in (result.cure if isinstance(result, Warn) else result.step) for result in found if not isinstance(result, NotChecked))
 
 
 async def test_an_active_volume_shows_the_group_of_a_guest(host):
