@@ -31,6 +31,8 @@ _PLACE = re.compile(
     r"[^`\n]*` \(?(?:on (?P<node>n[0-9]+)(?!(?:,| and| or) n?[0-9])|on n[0-9]+|there|on that node|on another (?:admin )?node)\b"
 )
 """The rest of a quoted command, if the text then says on which node to run it. `node` is set if that is a single node."""
+_REPEATED_NODE = re.compile(r"(`pathmesh demo on (n[0-9]+) [^`&|\n]*`) (?:\(on \2\)|on \2\b(?!(?:,| and| or) n?[0-9]))")
+"""A quoted command of the demo, and the words after it that only name its node again."""
 
 
 def find_demo(directory: Path | None = None) -> Path:
@@ -110,7 +112,7 @@ def with_demo_commands(text: str, asked_node: str | None) -> str:
         node = (place["node"] or "NODE") if place else asked_node
         return shell_command("pathmesh", "demo", "on", node) if node else "pathmesh --demo"
 
-    return _PROGRAM.sub(program, text)
+    return _REPEATED_NODE.sub(r"\1", _PROGRAM.sub(program, text))
 
 
 class DemoClient(AgentClient):

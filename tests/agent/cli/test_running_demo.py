@@ -156,11 +156,11 @@ def test_stop_and_start_need_a_running_demo(new_demo, run, action):
     assert result.exit_code == 3 and "no demo is running" in result.stderr
 
 
-@pytest.mark.parametrize(("place", "node"), [("n2, n3", "NODE"), ("n12, n3", "NODE"), ("n2 and 3 more", "NODE"), ("n2, not here", "n2")])
-def test_a_hint_for_several_nodes_names_none_of_them_in_its_command(place, node):
+@pytest.mark.parametrize("place", ["n2, n3", "n12, n3", "n2 and 3 more"])
+def test_a_hint_for_several_nodes_names_none_of_them_in_its_command(place):
     console = Console()
     console.demo = True
-    assert console.pastable(f"Run `pathmesh incidents` on {place}") == f"Run `pathmesh demo on {node} incidents` on {place}"
+    assert console.pastable(f"Run `pathmesh incidents` on {place}") == f"Run `pathmesh demo on NODE incidents` on {place}"
 
 
 def test_hints_stay_on_the_node_of_demo_on():
@@ -171,12 +171,21 @@ def test_hints_stay_on_the_node_of_demo_on():
 
 @pytest.mark.parametrize("asked", [None, Path("/demo/n3")])
 @pytest.mark.parametrize(
-    ("place", "node"), [("on n2", "n2"), ("on n12.", "n12"), ("(on n2)", "n2"), ("there", "NODE"), ("on that node", "NODE")]
+    ("place", "node", "rest"),
+    [
+        ("on n2", "n2", ""),
+        ("on n12.", "n12", "."),
+        ("(on n2)", "n2", ""),
+        ("on n2, not here", "n2", ", not here"),
+        ("there", "NODE", " there"),
+        ("on that node", "NODE", " on that node"),
+    ],
 )
-def test_a_hint_for_another_node_does_not_ask_the_same_node_again(asked, place, node):
+def test_a_hint_for_another_node_names_it_once_and_does_not_ask_the_same_node_again(asked, place, node, rest):
     console = Console()
     console.demo, console.demo_node = True, asked
-    assert console.pastable(f"Run `pathmesh incidents` {place}") == f"Run `pathmesh demo on {node} incidents` {place}"
+    assert console.pastable(f"Run `pathmesh incidents` {place}") == f"Run `pathmesh demo on {node} incidents`{rest}"
+    assert console.pastable(f"Run `pathmesh apply && reboot` {place}") == f"Run `pathmesh demo on {node} apply && reboot` {place}"
 
 
 @pytest.mark.parametrize(

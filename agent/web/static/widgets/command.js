@@ -40,6 +40,13 @@ const isDemo = () => document.documentElement.hasAttribute("data-demo");
 /** Return the node of a demo that the text `after` a command names. Some steps have their node only in their text. */
 const namedDemoNode = (after) => (isDemo() ? /^ \(?on (n\d+)\b/.exec(after)?.[1] : undefined);
 
+/** Return the words `after` a command of a demo that name the one node on which it runs, or "". The command repeats them. */
+function repeatedPlace(line, after) {
+  const node = /^pathmesh demo on (n\d+) [^&|]*$/.exec(line)?.[1];
+  const [place = "", ...nodes] = /^ (?:\(on (n\d+)\)|on (n\d+)\b(?!(?:,| and| or) n?\d))/.exec(after) ?? [];
+  return node && nodes.includes(node) ? place : "";
+}
+
 /** Return a command as it must be typed to run on `node`. On the page of a demo, it would otherwise reach the host's real agent. */
 function pastable(line, node) {
   if (!isDemo()) return line;
@@ -57,30 +64,37 @@ export function command(written) {
 
 const quotedView = (quoted) => h("code", { class: "quoted" }, quoted);
 
-/** Return the children that show `words`. `render` gets a part between backticks and the text after it, and returns an element or null. */
+/**
+ * Return the children that show `words`.
+ *
+ * `render` gets a part between backticks and the text after it. It returns null, or `{element, omitted}` with the start of that text that
+ * the element makes redundant.
+ */
 function replaceSpans(words, literals, render) {
   const children = [];
   let end = 0;
   for (const match of maskLiterals(words, [...literals, ...knownLiterals]).matchAll(SPANS)) {
     if (match[1] === undefined) continue;
     const spanEnd = match.index + match[0].length;
-    const element = render(words.slice(match.index + 1, spanEnd - 1), words.slice(spanEnd));
-    if (element === null) continue;
+    const rendered = render(words.slice(match.index + 1, spanEnd - 1), words.slice(spanEnd));
+    if (rendered === null) continue;
+    const { element, omitted = "" } = rendered;
     children.push(words.slice(end, match.index), element);
-    end = spanEnd;
+    end = spanEnd + omitted.length;
   }
   return [...children, words.slice(end)].filter((child) => child !== "");
 }
 
-const messageChildren = (message) => replaceSpans(message, [], (quoted) => (SETTING.test(quoted) ? quotedView(quoted) : null));
+const messageChildren = (message) => replaceSpans(message, [], (quoted) => (SETTING.test(quoted) ? { element: quotedView(quoted) } : null));
 
 function stepChildren(hint, { about, steps = [], literals = [], copy = true, node }) {
   const words = replaceSpans(hint, literals, (quoted, after) => {
-    if (SETTING.test(quoted)) return quotedView(quoted);
+    if (SETTING.test(quoted)) return { element: quotedView(quoted) };
     if (about?.includes(`\`${quoted}\``)) return null;
     const step = steps.find(({ text }) => text.includes(`\`${quoted}\``));
     const line = pastable(quoted, namedDemoNode(after) ?? step?.nodes[0] ?? node);
-    return copy && step?.role !== "quoted" && COMMAND.test(quoted) ? command(line) : quotedView(line);
+    const element = copy && step?.role !== "quoted" && COMMAND.test(quoted) ? command(line) : quotedView(line);
+    return { element, omitted: repeatedPlace(line, after) };
   });
   return [...words, copy && hint !== "" && stepButtons(steps)];
 }

@@ -96,7 +96,7 @@ def test_a_command_of_the_demo_fits_and_keeps_its_node(monkeypatch: pytest.Monke
     console = Console()
     console.demo = True
     console.lines(wrap_lines(console, ["Then run `pathmesh doctor` on n2 or `pathmesh status`"], indent=0))
-    assert capsys.readouterr().out.splitlines() == ["Then run", "`pathmesh demo on n2 doctor` on", "n2 or `pathmesh --demo status`"]
+    assert capsys.readouterr().out.splitlines() == ["Then run", "`pathmesh demo on n2 doctor` or", "`pathmesh --demo status`"]
 
 
 @pytest.mark.parametrize("length", [4, 20, 49, 50, 70])
