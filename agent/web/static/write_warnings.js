@@ -18,14 +18,21 @@ export function showWriteWarnings({ body, unreplicated, shown }) {
     notice(message, { warning: true, view: messageView(message, { lang: "en" }, first.hint, first.steps) });
   }
   if (body.unreached_nodes?.length) notice(t("shared.cancel-unreached", { nodes: abbreviate(body.unreached_nodes) }), { warning: true });
-  if (body.maintenance && body.guests?.running.length) {
-    notice(t("shared.guests-running", { node: body.name, guests: guestList(body.guests, MAX_GUESTS) }), { warning: true });
+  for (const message of body.maintenance ? maintenanceWarnings(body) : []) {
+    if (!confirmed.has(message)) notice(message, { warning: true });
   }
-  if (body.maintenance && body.mounts?.length) {
-    const more = body.mounts.length - MAX_GUESTS;
-    const mounts = [...body.mounts.slice(0, MAX_GUESTS), ...(more > 0 ? [t("multipath.guests-more", { n: more })] : [])].join(", ");
-    notice(t("shared.still-mounted", { node: body.name, mounts }), { warning: true });
+}
+
+/** Return the sentences about what still uses a node's LUNs, from the response to the start of its maintenance or to a dry run of that. */
+export function maintenanceWarnings({ name: node, guests, mounts = [] }) {
+  const warnings = [];
+  if (guests?.running.length) warnings.push(t("shared.guests-running", { node, guests: guestList(guests, MAX_GUESTS) }));
+  if (mounts.length > 0) {
+    const more = mounts.length - MAX_GUESTS;
+    const names = [...mounts.slice(0, MAX_GUESTS), ...(more > 0 ? [t("multipath.guests-more", { n: more })] : [])];
+    warnings.push(t("shared.still-mounted", { node, mounts: names.join(", ") }));
   }
+  return warnings;
 }
 
 const asFinding = (warning) => (typeof warning === "string" ? { message: warning } : warning);

@@ -1,10 +1,11 @@
 // The switch for a node's maintenance mode. Turning it on asks for a reason and a duration.
 
 import { segment, write } from "../api.js";
-import { attr, h, text, uniqueId } from "../dom.js";
+import { attr, h, isolated, stateIcon, text, uniqueId } from "../dom.js";
 import { authorLabel } from "../history/labels.js";
 import { formatTime, t } from "../strings.js";
 import { dialog } from "../widgets/dialog.js";
+import { maintenanceWarnings } from "../write_warnings.js";
 
 const HOUR = 3600;
 /** The available durations, in seconds. */
@@ -15,11 +16,14 @@ const DEFAULT_DURATION = "1d";
 export class MaintenanceSwitch {
   #app;
   #node;
+  #path;
   #current = null;
+  #isBusy = false;
 
   constructor(app, node) {
     this.#app = app;
     this.#node = node;
+    this.#path = `/v1/members/${segment(node)}/maintenance`;
     const label = uniqueId("maintenance");
     this.toggle = h("button", { type: "button", class: "switch", role: "switch", "aria-checked": "false", "aria-labelledby": label, on: { click: () => this.#toggle() } });
     this.description = h("bdi", { class: "muted" });
@@ -35,29 +39,42 @@ export class MaintenanceSwitch {
   }
 
   async #toggle() {
+    if (this.#isBusy) return;
+    this.#isBusy = true;
     try {
       if (this.#current) await this.#write({ on: false });
       else await this.#begin();
     } catch (error) {
       this.#app.showError(error);
+    } finally {
+      this.#isBusy = false;
     }
   }
 
   async #begin() {
+    const warnings = await this.#preview();
+    const warningViews = warnings.map((warning) => h("p", {}, stateIcon("degraded"), " ", isolated(warning)));
     const { elements, collect } = maintenanceFields();
     const confirmed = await dialog({
       title: t("nodes.maintenance.title", { node: this.#node }),
-      content: [h("p", {}, t("shared.node-maintenance")), ...elements],
+      content: [h("p", {}, t("shared.node-maintenance")), ...warningViews, ...elements],
       action: t("nodes.maintenance.begin"),
       cancel: t("shell.cancel"),
       collect,
-      confirm: (body) => this.#write(body),
+      confirm: (body) => this.#write(body, warnings),
     });
     if (confirmed) this.toggle.focus();
   }
 
-  async #write(body) {
-    await write("PUT", `/v1/members/${segment(this.#node)}/maintenance`, { body });
+  /** Return the warnings that the start would cause. Without a connection, they can only follow the write as notices. */
+  async #preview() {
+    if (!this.#app.live.connected) return [];
+    const { body } = await write("PUT", this.#path, { body: { on: true }, dryRun: true });
+    return maintenanceWarnings(body);
+  }
+
+  async #write(body, shown = []) {
+    await write("PUT", this.#path, { body, shown });
     this.#app.notice(t(body.on ? "nodes.maintenance.begun" : "nodes.maintenance.ended", { node: this.#node }));
   }
 }
