@@ -69,7 +69,11 @@ class TrialWatch:
         }
 
     async def recovery(self) -> TrialRecoveryJson:
-        """Return whether the canaries have applied the current configuration, and have no more problems than before the trial."""
+        """Return whether the canaries have applied the current configuration, and have no more problems than before the trial.
+
+        Without the state from before the trial, every problem counts. Its recorded beginning cannot excuse it: the trial may have made
+        an older problem worse, such as by failing a further path, and the trial's start is a time of another node's clock.
+        """
         names = ", ".join(self.coverage.canaries)
         for confirm in (False, True):
             seen = await self._observe(confirm=confirm, is_recovery=True)
