@@ -9,7 +9,7 @@ class SilencedJson(TypedDict):
     """A warning that an acceptance ends for the LUNs or subsystems `ids` on `nodes`.
 
     `kind` is `paths`, `namespaces`, `standby`, `mount`, `san` or `audit`. `paths` are no longer expected.
-    `ends` says what would end the acceptance.
+    `ends` says what would end the acceptance, and `ends_keys` names its sentences for a translation.
     """
 
     kind: str
@@ -20,6 +20,7 @@ class SilencedJson(TypedDict):
     ids: list[str]
     paths: list[str]
     ends: str
+    ends_keys: NotRequired[list[str]]
     revocable: bool
 
 

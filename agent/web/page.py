@@ -9,6 +9,7 @@ from agent.base.value_sources import VALUE_SOURCES
 from agent.cluster.diagnosis.reasons.wording import NAMES as REASON_NAMES
 from agent.cluster.events.direct_use_events import DIRECT_USE_ENDED
 from agent.cluster.events.kinds import EVENT_KINDS
+from agent.features.accept.endings import Ending
 from agent.features.audit.layers.nouns import NOUNS
 from agent.reports.san.ok_to_stop import SCOPE
 from agent.web.static_files import StaticFile, load_files, make_static_file
@@ -45,6 +46,7 @@ def agent_texts() -> dict[str, str | dict[str, str]]:
     texts |= {f"reason.name.{reason}": name for reason, name in REASON_NAMES.items()}
     texts |= {f"value-source.{source}": words for source, words in VALUE_SOURCES.items()}
     texts |= {"san.stop.scope": SCOPE, "events.text.direct-use-ended": DIRECT_USE_ENDED}
+    texts |= {f"accept.ends.{ending.key}": with_full_stop(ending) for ending in Ending}
     texts["configuration.waits-forever"] = describe_wait(UNLIMITED)
     for shared in SharedText:
         ended = shared if shared.endswith(":") else with_full_stop(shared)

@@ -26,11 +26,17 @@ LOOKS_CURRENT = """(place) => {
   }
   return [...found];
 }"""
+WAITING = "(?:Loading|Checking|searching)[ a-z]* …"
 
 
 def looks_current(page: Page) -> list[str]:
     """Return everything that looks current, on all panels and in all dialogs."""
     return list(page.evaluate(f"() => window.tour.visit({LOOKS_CURRENT})"))
+
+
+def showing(page: Page, pattern: str) -> list[str]:
+    """Return the visible texts that match the pattern, on all panels and in all dialogs."""
+    return list(page.evaluate(f"() => window.tour.visit((place) => place.innerText.match(/{pattern}/g) ?? [])"))
 
 
 def test_every_panel_and_dialog_is_marked_without_an_agent_and_without_a_session(site: Any, visit: Any, login_link: Any, axe: Any) -> None:
@@ -46,6 +52,7 @@ def test_every_panel_and_dialog_is_marked_without_an_agent_and_without_a_session
     expect(page.locator("#stale")).to_contain_text("No connection")
     expect(page.locator("#stale")).to_contain_text("or earlier")  # a hidden panel has the data of its last visit
     assert looks_current(page) == []
+    assert showing(page, WAITING) == []
 
     page.evaluate("() => { location.hash = '#/nodes'; }")
     page.get_by_role("switch").first.click()
@@ -95,3 +102,26 @@ def test_panels_that_are_opened_again_without_an_agent_promise_no_answer_and_fol
     expect(page.locator(".history .entry").first).to_be_visible()
     expect(summary).not_to_contain_text("match")
     n1.start_agent()
+
+
+def test_no_panel_claims_to_be_loading_without_an_agent_and_all_load_when_it_is_back(site: Any, visit: Any, login_link: Any) -> None:
+    n1 = site[0].nodes[0]
+    guest = wait_for("the guests", lambda: n1.get("/v1/guests")["guests"])[0]
+    page = visit(n1, loses=True, allowed=("status of 4",)).page
+    page.evaluate("async () => (await import('/static/panels.js')).preload()")
+    start_tour(page)
+
+    n1.stop("agent")
+    expect(page.locator("#stale")).to_contain_text("No connection")
+    assert showing(page, WAITING) == []
+    assert {f"{panel}: Not loaded" for panel in ("guests", "incidents", "conflicts")} <= set(showing(page, "Not loaded"))
+    page.evaluate(f"() => {{ location.hash = '#/guests?guest={guest['id']}'; }}")
+    expect(page.locator(".guest-page")).to_have_text("Not loaded yet.", use_inner_text=True)
+
+    n1.start_agent()
+    page.context.new_page().goto(login_link(n1))
+    expect(page.locator(".guest-page")).to_contain_text(guest["name"], timeout=patient(15_000))
+    for panel in page.evaluate("async () => Object.keys((await import('/static/panels.js')).PANELS)"):
+        page.evaluate(f"() => {{ location.hash = '#/{panel}'; }}")
+        expect(page.locator(f"[data-panel={panel}]")).to_be_visible()
+        expect(page.locator(f"[data-panel={panel}]")).not_to_contain_text(re.compile(f"{WAITING}|Not loaded"), use_inner_text=True)

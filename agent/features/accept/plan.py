@@ -14,6 +14,7 @@ from agent.edits.accept.adapter import acceptance_batches
 from agent.edits.accept.namespaces import namespace_acceptance
 from agent.edits.accept.paths import cell_with_paths, expiry_fields, path_acceptance
 from agent.edits.writer import EditWriter
+from agent.features.accept.endings import Ending
 from agent.features.accept.paths import PathChange, plan_namespace_paths, plan_path_changes
 from agent.features.accept.remaining import remaining_warnings
 from agent.features.accept.targets import Targets, find_targets, refusal
@@ -35,21 +36,7 @@ from store.shell import shell_command
 
 _APPLY_SECONDS, _APPLY_STEP_SECONDS = 10, 0.1
 """How long a write waits for the nodes to apply it. The IDs of the uncovered warnings exist only afterwards."""
-_REVOKED = "when you revoke it"
-_ENDS = {
-    "paths": "A path that has worked for a minute is expected again. You cannot revoke this acceptance",
-    "audit": f"It ends {_REVOKED}, or when a weakness turns into a fault. The same warning on another node is reported",
-    "mount": f"It ends with this mount, when another node mounts the file system for writing again, or {_REVOKED}",
-    "standby": f"It ends {_REVOKED}. A lost controller and a namespace without an accessible path are still reported",
-    SINGLE_POINT_OF_FAILURE: f"It ends {_REVOKED}, or when the affected nodes or parts change",
-    SINGLE_FAILURE_DOMAIN: f"It ends {_REVOKED}, or when the node's cabling changes",
-    PATH_USED_DIRECTLY: f"It ends {_REVOKED}, or when the path gets another kind of user",
-}
-_EXPIRES = "It ends when it expires, or for a path that has worked for a minute. You cannot revoke it"
-_AT_THE_LATEST = ". At the latest, it ends when it expires"
-_REPAIRED = f"It ends when the node has seen the repair, or {_REVOKED}. The next occurrence is reported"
-_PASSIVE = f"It ends only {_REVOKED}, because a passive node is refused again after each failover"
-_UNCOVERED = f"It ends when a returned path removes the weakness, or {_REVOKED}"
+_WEAKNESS_ENDINGS = {SINGLE_POINT_OF_FAILURE: Ending.PARTS, SINGLE_FAILURE_DOMAIN: Ending.CABLING, PATH_USED_DIRECTLY: Ending.OTHER_USER}
 
 
 async def accept(
@@ -83,7 +70,8 @@ async def accept(
     if expires and warnings:
         _check_all_nodes_can_expire(view)
     for item in warnings if expires else ():
-        item["ends"] += _AT_THE_LATEST
+        item["ends"] += f". {Ending.AT_THE_LATEST}"
+        item["ends_keys"].append(Ending.AT_THE_LATEST.key)
     silenced = [*_silenced_paths(evidence, paths, namespaces, expires=expires), *warnings]
     digest = hashlib.sha256(msgspec.json.encode([silenced, [sorted(change.paths.kept) for change in paths]])).hexdigest()
     if shown not in (None, digest):
@@ -160,7 +148,7 @@ def _silenced_paths(
     evidence: Evidence, changes: Iterable[PathChange], namespaces: Mapping[tuple[str, str], Sequence[str]], *, expires: bool
 ) -> Iterator[SilencedJson]:
     """Yield one entry for the LUNs of a node that have the same warnings and lose the same paths."""
-    ends = _EXPIRES if expires else _ENDS["paths"]
+    ends = Ending.EXPIRES if expires else Ending.PATHS
     alike = defaultdict(list)
     for change in changes:
         codes = tuple(sorted(change.codes, key=lambda code: (worst_first(code), code)))
@@ -176,19 +164,19 @@ def _silenced_paths(
 def _silenced_warnings(view: ClusterView, evidence: Evidence, targets: Targets) -> Iterator[SilencedJson]:
     if targets.standby:
         message = "paths that are inaccessible on a live controller count as standby paths, also those of later namespaces and nodes"
-        yield _silenced(evidence, "standby", [ANA_INACCESSIBLE], message, view.node_names(), targets.standby, _ENDS["standby"])
+        yield _silenced(evidence, "standby", [ANA_INACCESSIBLE], message, view.node_names(), targets.standby, Ending.STANDBY)
     for finding in map(remainder_finding, targets.remainders.values()):
-        yield _silenced(evidence, "mount", [finding.code], finding.message, finding.nodes, finding.ids, _ENDS["mount"])
+        yield _silenced(evidence, "mount", [finding.code], finding.message, finding.nodes, finding.ids, Ending.MOUNT)
     for weakness in targets.weaknesses.values():
         code = weakness.code or SINGLE_POINT_OF_FAILURE
-        ends = _UNCOVERED if may_be_uncovered(view, code, weakness.nodes, weakness.luns) else _ENDS[code]
+        ends = Ending.UNCOVERED if may_be_uncovered(view, code, weakness.nodes, weakness.luns) else _WEAKNESS_ENDINGS[code]
         yield _silenced(evidence, "san", [code], weakness.message, weakness.nodes, weakness.luns, ends)
     for code, item in targets.warnings.values():
         for place in item.places:
             if item.warning.broken:
-                ends = _REPAIRED if ends_with_repair(acceptance_value(code, item.warning, [place], "")) else _PASSIVE
+                ends = Ending.REPAIRED if ends_with_repair(acceptance_value(code, item.warning, [place], "")) else Ending.PASSIVE
             else:
-                ends = _UNCOVERED if may_be_uncovered(view, code, place.nodes, place.luns) else _ENDS["audit"]
+                ends = Ending.UNCOVERED if may_be_uncovered(view, code, place.nodes, place.luns) else Ending.AUDIT
             yield _silenced(evidence, "audit", [code], item.warning.evidence, place.nodes, place.luns, ends)
 
 
@@ -199,7 +187,7 @@ def _silenced(
     message: str,
     nodes: Sequence[str],
     ids: Collection[str],
-    ends: str,
+    ends: Ending,
     paths: Sequence[str] = (),
 ) -> SilencedJson:
     names = abbreviate_list(sorted(map(evidence.name_of, ids)), 6)
@@ -211,6 +199,7 @@ def _silenced(
         "nodes": list(nodes),
         "ids": sorted(ids),
         "paths": list(paths),
-        "ends": ends,
+        "ends": ends.value,
+        "ends_keys": [ends.key],
         "revocable": kind in ("san", "audit", "standby", "mount"),
     }

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.grouped.listing import problem_list
+from agent.cluster.diagnosis.grouped.problem import Problem
 from agent.cluster.diagnosis.removed_paths import is_on_links
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import Link
@@ -35,6 +36,7 @@ from apply.health.baseline import PeerComparison, compare_path_counts
 from store.codes.advice import Hint, steps_json, text_of
 from store.codes.audit.files import HOST_PROBLEM
 from store.codes.entry import Code, Severity
+from store.codes.finding import Finding
 from store.codes.maps import (
     ANA_INACCESSIBLE,
     MORE_THAN_PEERS,
@@ -52,7 +54,7 @@ _ENDED_WITH_PATHS = FOLLOWS_LUN | {SINGLE_FAILURE_DOMAIN, SESSION_WITHOUT_PATH, 
 
 
 def remaining_warnings(view: ClusterView, evidence: Evidence, targets: Targets, changes: Sequence[PathChange]) -> list[RemainingJson]:
-    """Return the warnings on the accepted LUNs and nodes that will be reported afterwards."""
+    """Return the warnings on the accepted LUNs and nodes that will be reported afterwards, the new ones first."""
     remaining: list[RemainingJson] = []
     known = {weakness.id for weakness in current_audit(view).weaknesses if weakness.is_warning} | set(evidence.setups.ids.values())
     after = _san_after(view.san(), changes) if changes else San(())
@@ -70,6 +72,7 @@ def remaining_warnings(view: ClusterView, evidence: Evidence, targets: Targets, 
     if changes:
         accepted = {name for name, _ in targets.warnings}
         remaining += (item for item in _shared_links_after(view, evidence, changes, after) if item["id"] not in accepted)
+    remaining.sort(key=lambda item: not item["uncovered"])
     others = [*_path_warnings(view, evidence, changes), *_other_problems(evidence, targets, changes)]
     texts = {(message, text_of(hint)): (message, hint) for message, hint in others}.values()
     return [*remaining, *(_without_id(message, hint) for message, hint in texts)]
@@ -171,21 +174,36 @@ def _path_warnings(view: ClusterView, evidence: Evidence, changes: Sequence[Path
 
 def _other_problems(evidence: Evidence, targets: Targets, changes: Sequence[PathChange]) -> Iterator[tuple[str, Hint]]:
     """Yield the symptoms that no acceptance ends, and the other problems of the same LUNs and of their nodes' iSCSI sessions."""
+    codes = {code for change in changes for code in change.codes}
+    neighbours = list(_neighbouring_problems(evidence, targets, changes))
+    listed = {place for problem in neighbours for item in problem.findings for place in _places(item)}
+    ended = _ENDED_WITH_PATHS.union(codes, (code for code, _ in targets.warnings.values()), (SINGLE_POINT_OF_FAILURE, PATH_USED_DIRECTLY))
+    for problem in targets.problems:
+        for symptom in problem.symptoms:
+            # A finding with two causes is a symptom of both, and stays with the one that is not accepted.
+            is_listed = bool(_places(symptom)) and _places(symptom) <= listed
+            if symptom.code not in ended and symptom.severity is not Severity.INFO and not is_listed:
+                yield symptom.message, symptom.all_steps()
+    yield from ((f"problem {problem.id}: {problem.message}", problem.advice) for problem in neighbours)
+    for code, item in targets.warnings.values():
+        if code == HOST_PROBLEM:
+            yield f"only the audit is silenced, so the status and alerts still report: {item.warning.evidence}", item.warning.cure
+
+
+def _places(item: Finding) -> set[tuple[Code, str, str]]:
+    return {(item.code, node, name) for node in item.nodes for name in item.ids}
+
+
+def _neighbouring_problems(evidence: Evidence, targets: Targets, changes: Sequence[PathChange]) -> Iterator[Problem]:
+    """Yield the problems of the changed LUNs, and of their nodes' iSCSI sessions, that the acceptance does not end."""
     accepted = {problem.id for problem in targets.problems}
     codes = {code for change in changes for code in change.codes}
     places = {(change.node, change.name) for change in changes}
     nodes = {change.node for change in changes}
-    ended = _ENDED_WITH_PATHS.union(codes, (code for code, _ in targets.warnings.values()), (SINGLE_POINT_OF_FAILURE, PATH_USED_DIRECTLY))
-    for problem in targets.problems:
-        others = [item for item in problem.symptoms if item.code not in ended]
-        yield from ((item.message, item.all_steps()) for item in others if item.severity is not Severity.INFO)
     for problem in problem_list(evidence).problems if places else ():
         is_ended = problem.outage is None and problem.code in codes | {SINGLE_FAILURE_DOMAIN}
         if problem.id in accepted or problem.severity is Severity.INFO or is_ended:
             continue
         lacks_session = SESSION_MISSING in problem.codes and not nodes.isdisjoint(problem.nodes)
         if lacks_session or any((node, name) in places for node, names in problem.places.items() for name in names):
-            yield f"problem {problem.id}: {problem.message}", problem.advice
-    for code, item in targets.warnings.values():
-        if code == HOST_PROBLEM:
-            yield f"only the audit is silenced, so the status and alerts still report: {item.warning.evidence}", item.warning.cure
+            yield problem

@@ -2,7 +2,7 @@
 //
 // The class `is-stale` on the body takes the colour from all content, hatches it, and turns each healthy icon into a question mark
 // (style.css). A panel or dialog therefore needs no code for it, as long as it reads through a loader. A view only has to withdraw an
-// answer on which an admin would act, such as "this part can be taken down".
+// answer on which an admin would act, such as "this part can be taken down", and to use `loadingNote()` in place of data that it lacks.
 
 import { UNREACHABLE } from "./api.js";
 import { attr, h, text } from "./dom.js";
@@ -19,6 +19,11 @@ const PANEL_BY_RESOURCE = {
 };
 /** How long reconnecting may take before the data is marked. */
 const RECONNECT_GRACE_MS = 1000;
+
+/** Create the placeholder for data that has not arrived. While the page is marked, style.css shows the words that promise no answer. */
+export function loadingNote() {
+  return h("span", { class: "loading-note" }, h("span", {}, t("shell.loading")), h("span", {}, t("stale.not-loaded")));
+}
 
 /** Mark the page whenever its data may be old. `currentPanel()` returns the name of the visible panel. */
 export function watchFreshness(live, currentPanel) {

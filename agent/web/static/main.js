@@ -3,7 +3,7 @@
 import { logOut, Problem } from "./api.js";
 import { attr, button, escapeInvisible, fill, h, text } from "./dom.js";
 import { keepFocus } from "./focus.js";
-import { watchFreshness } from "./freshness.js";
+import { loadingNote, watchFreshness } from "./freshness.js";
 import { Headlines } from "./headlines.js";
 import { LiveConnection, LiveResource } from "./live.js";
 import { loaders } from "./loaders.js";
@@ -148,12 +148,13 @@ async function route() {
 }
 
 function showVerdict() {
-  const { style, label } = verdictOf(app.headlines);
+  const { kind, style, label } = verdictOf(app.headlines);
   const link = document.getElementById("verdict");
   attr(link, "href", address(DEFAULT_PANEL));
   attr(link, "data-state", style);
   attr(link.closest("header"), "data-verdict", style);
-  text(link, label);
+  if (kind === "loading") fill(link, loadingNote());
+  else text(link, label);
 }
 
 // -- session -----------------------------------------------------------------------------------------------------------

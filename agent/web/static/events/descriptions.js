@@ -4,8 +4,8 @@
 
 import { authorLabel, keyName } from "../history/labels.js";
 import { stateLabel } from "../multipath/cells.js";
-import { pathLabel } from "../san/names.js";
-import { codeText, compare, formatNumber, t, templateOf, tOr } from "../strings.js";
+import { causeTitle, pathLabel } from "../san/names.js";
+import { codeText, compare, formatNumber, language, t, templateOf, tOr } from "../strings.js";
 import kinds from "../strings/events.js";
 import { taskStateLabel, taskTitle } from "../tasks/labels.js";
 import { isPlannedOutage } from "./query.js";
@@ -51,6 +51,8 @@ function formatField(event, name, names) {
   if (isCount(value)) return formatNumber(value);
   if (isStringList(value)) return truncatedList(value.map((id) => (name === "ids" ? names.of(id) : pathLabel(id) ?? id)), MAX_PATHS_SHOWN, event.count);
   if (!isString(value)) return null;
+  // The agent's name of a cause is English.
+  if (name === "name" && isStringList(event.parts) && language !== "en") return causeTitle(event.parts) ?? value;
   return name === "wwid" ? names.of(value) : name === "key" ? keyName(value, names) : value;
 }
 

@@ -2,6 +2,7 @@
 
 import { get } from "../api.js";
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { createLoader } from "../loaders.js";
 import { stateLabel } from "../multipath/cells.js";
 import { guestLabel } from "../multipath/guests.js";
@@ -28,7 +29,7 @@ export class GuestList {
 
   constructor(app) {
     this.#app = app;
-    this.summary = h("p", { class: "muted", role: "status", hidden: true }, t("multipath.loading"));
+    this.summary = h("p", { class: "muted", role: "status", hidden: true }, loadingNote());
     this.search = h("input", { type: "search", class: "search", placeholder: t("guests.search"), "aria-label": t("guests.search"), autocomplete: "off", spellcheck: "false" });
     this.search.addEventListener("input", () => this.#setQuery({ q: this.search.value.trim() }));
     this.lunSearch = new LunSearch(app, this.search, () => this.#paint());

@@ -2,6 +2,7 @@
 
 import { get, segment } from "../api.js";
 import { h, isolated, syncChildren } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { durationText, incidentStyle, unobservedText } from "../incidents/labels.js";
 import { createLoader } from "../loaders.js";
 import { guestLabel } from "../multipath/guests.js";
@@ -77,7 +78,7 @@ export class GuestPage {
 
   #blocks() {
     const app = this.#app;
-    if (this.#result === null) return [h("p", { class: "muted", role: "status" }, t("multipath.loading"))];
+    if (this.#result === null) return [h("p", { class: "muted", role: "status" }, loadingNote())];
     const { guest, error, recent } = this.#result;
     if (error) return [notFoundView(app, this.#query.guest, error), incidentsView(app, this.#query.guest, recent)];
     const model = this.#san.value && new SanModel(this.#san.value);

@@ -2,6 +2,7 @@
 
 import { get, segment } from "../api.js";
 import { attr, button, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { createLoader } from "../loaders.js";
 import { guestList, impactText } from "../multipath/guests.js";
 import { nextStep } from "../problems/text.js";
@@ -20,7 +21,7 @@ export class IncidentEntry {
   #listed;
 
   constructor(app, id, onToggle) {
-    this.loading = h("p", { class: "muted" }, t("multipath.loading"));
+    this.loading = h("p", { class: "muted" }, loadingNote());
     this.detail = h("div", { class: "opened", id: uniqueId("incident"), hidden: true }, this.loading);
     this.opener = button("", onToggle, { class: "opener", "aria-controls": this.detail.id });
     this.opener.append(stateIcon("unknown"), h("span", { class: "words" }, isolated("", { class: "what", lang: "en" }), isolated("", { class: "why muted" })),

@@ -6,7 +6,7 @@
 import { segment, write } from "../api.js";
 import { fill, h, isolated, stateIcon } from "../dom.js";
 import { t } from "../strings.js";
-import { DEFAULT_DURATION, durationSelect, reasonInput, selectedSeconds, sendAcceptance } from "../widgets/accept_form.js";
+import { DEFAULT_DURATION, durationSelect, GoneNote, reasonInput, selectedSeconds, sendAcceptance } from "../widgets/accept_form.js";
 import { dialog } from "../widgets/dialog.js";
 import { isCurrent, pathName } from "./paths.js";
 
@@ -24,32 +24,45 @@ export function canAcceptPaths(cell) {
 export async function acceptPaths({ id, name }, nodes) {
   const path = `/v1/luns/${segment(id)}/accept`;
   const list = h("div", { class: "accept-list" });
+  const gone = new GoneNote();
+  const dryRun = async () => (await write("POST", path, { body: { nodes }, dryRun: true })).body.accepted;
   let shown;
+  let showsLostPaths = false;
 
   async function loadPreview() {
-    const { accepted } = (await write("POST", path, { body: { nodes }, dryRun: true })).body;
+    const accepted = await dryRun();
+    showsLostPaths = givesUpPaths(accepted);
     shown = Object.fromEntries(accepted.map(({ node, paths }) => [node, paths]));
-    fill(list, accepted.map(nodePreview));
+    fill(list, h("p", {}, t("multipath.accept-what")), accepted.map(nodePreview));
+  }
+
+  async function whyGone() {
+    const haveReturned = showsLostPaths && !givesUpPaths(await dryRun());
+    return haveReturned ? { message: t("multipath.accept-gone") } : null;
   }
 
   await loadPreview();
+  gone.watch(list, whyGone);
   const reason = reasonInput({ required: false });
   const duration = durationSelect(DEFAULT_DURATION);
   const confirmed = await dialog({
     title: t("multipath.accept-title", { name }),
     content: [
-      h("p", {}, t("multipath.accept-what")),
       list,
+      gone.element,
       h("label", { class: "field" }, t("multipath.accept-length"), duration),
       h("label", { class: "field" }, t("multipath.accept-reason"), reason),
     ],
     action: t("multipath.accept-do"),
     cancel: t("shell.cancel"),
+    isReady: () => gone.canAccept,
     collect: () => ({ nodes, shown, reason: reason.value, expires_seconds: selectedSeconds(duration) }),
     confirm: (body) => sendAcceptance(path, body, loadPreview, t("multipath.accept-stale")),
   });
   return confirmed !== null;
 }
+
+const givesUpPaths = (accepted) => accepted.some(({ given_up: lost }) => lost.length > 0);
 
 function nodePreview({ node, paths, given_up: lost, failing = [] }) {
   const usable = paths.filter((id) => !failing.includes(id));

@@ -2,6 +2,7 @@
 
 import { get, segment } from "../api.js";
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { createLoader } from "../loaders.js";
 import { followLabels } from "../san/names.js";
 import { compare, formatAge, formatSize, formatTime, orUnknown, t } from "../strings.js";
@@ -38,7 +39,7 @@ export class Detail {
     this.facts = h("dl", { class: "facts" });
     this.all = button(t("multipath.accept-all"), () => this.#accept(this.#bulkAcceptNodes()), { class: "small", hidden: true });
     this.actions = new LunActions(app);
-    this.none = h("p", { class: "muted" }, t("multipath.loading"));
+    this.none = h("p", { class: "muted" }, loadingNote());
     this.nodes = h("div", { class: "node-cards" });
     this.namespaces = new NamespaceTable();
     this.element = h("div", { class: "detail", role: "group", "aria-labelledby": id },

@@ -2,6 +2,7 @@
 
 import { get, segment } from "../api.js";
 import { attr, button, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { createLoader, throttle } from "../loaders.js";
 import { flagsOf, queueingText } from "../multipath/cell_notes.js";
 import { pathsText, stateLabel } from "../multipath/cells.js";
@@ -44,7 +45,7 @@ export class NodeMaps {
   constructor(app, node) {
     this.#app = app;
     this.#node = node;
-    this.summary = h("p", { class: "muted" }, t("nodes.maps.loading"));
+    this.summary = h("p", { class: "muted" }, loadingNote());
     this.search = h("input", { type: "search", class: "search", placeholder: t("nodes.maps.search"), "aria-label": t("nodes.maps.search"), autocomplete: "off", spellcheck: "false", hidden: true });
     this.search.addEventListener("input", () => {
       this.#limit = PAGE_SIZE;

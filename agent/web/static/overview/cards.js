@@ -3,6 +3,7 @@
 import { get } from "../api.js";
 import { auditVerdict, openFindings, translated } from "../audit_verdict.js";
 import { attr, fill, h, stateIcon, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { createLoader, throttle } from "../loaders.js";
 import { SanModel } from "../san/model.js";
 import { sanSource } from "../san/source.js";
@@ -33,7 +34,7 @@ export class Cards {
     this.activity = new Activity(app, activityRoot);
     this.sketch = new Sketch(app);
     this.strip = new IncidentStrip(app);
-    this.verdict = h("p", { class: "audit-line" }, stateIcon("unknown"), h("span", {}, t("multipath.loading")));
+    this.verdict = h("p", { class: "audit-line" }, stateIcon("unknown"), h("span", {}, loadingNote()));
     this.findings = h("ul", { class: "overview-list" });
     root.append(createCard("san", t("nav.san"), app.address("san"), this.sketch.element),
       createCard("audit", t("nav.audit"), app.address("audit"), this.verdict, this.findings),

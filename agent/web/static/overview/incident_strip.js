@@ -1,6 +1,7 @@
 // The incidents of the last seven days as a strip of segments, and the latest ones as a list. Unobserved time never looks quiet.
 
 import { attr, escapeInvisible, fill, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { durationText, incidentStyle } from "../incidents/labels.js";
 import { formatDate, formatTime, t } from "../strings.js";
 
@@ -16,7 +17,7 @@ export class IncidentStrip {
 
   constructor(app) {
     this.#app = app;
-    this.summary = h("p", {}, t("multipath.loading"));
+    this.summary = h("p", {}, loadingNote());
     this.segments = h("div", { class: "strip" });
     this.days = h("div", { class: "strip-days muted" });
     this.list = h("ul", { class: "overview-list strip-incidents" });

@@ -1,6 +1,7 @@
 // The SAN diagram in small. It omits the host ports that work, and folds parts of the same state into one box, so that any SAN fits.
 
 import { attr, escapeInvisible, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { combinedState, isUnnamed, partTitle, sanStateLabel, shortName, styleOf } from "../san/model.js";
 import { bundleLinks, createSvg, drawWires, hostKey } from "../san/wires.js";
 import { compare, t } from "../strings.js";
@@ -27,7 +28,7 @@ export class Sketch {
     this.captions = ["nav.nodes", "san.fabrics", "overview.controllers"].map((key) => h("span", { class: "sketch-caption muted" }, t(key)));
     this.canvas = h("div", { class: "sketch", hidden: true }, this.svg, this.captions, this.nodes, this.fabrics, this.controllers);
     this.luns = h("div", { class: "sketch-luns" });
-    this.empty = h("p", { class: "muted" }, t("multipath.loading"));
+    this.empty = h("p", { class: "muted" }, loadingNote());
     this.element = h("div", { class: "sketch-frame" }, this.empty, this.canvas, this.luns);
     new ResizeObserver(() => this.#draw()).observe(this.canvas);
   }

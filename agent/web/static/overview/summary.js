@@ -1,6 +1,7 @@
 // The top of the Overview: the verdict as one sentence, and what is being watched.
 
-import { attr, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
+import { attr, fill, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { countsText, verdictOf } from "../problems/verdict.js";
 import { formatNumber, t, tOr } from "../strings.js";
 
@@ -34,7 +35,8 @@ export class Summary {
     const { headlines } = this.#app;
     const { kind, style } = verdictOf(headlines);
     attr(this.verdict, "data-state", style);
-    text(this.sentence, sentenceOf(kind, headlines));
+    if (kind === "loading") fill(this.sentence, loadingNote());
+    else text(this.sentence, sentenceOf(kind, headlines));
     text(this.detail, this.#detailOf(kind));
     this.setup.hidden = kind !== "unused";
     const tiles = Object.keys(TILES).map((name) => ({ name, counts: headlines.watched[name] ?? {}, total: headlines.total(name) })).filter(({ total }) => total > 0);
@@ -57,7 +59,6 @@ export class Summary {
 }
 
 function sentenceOf(kind, headlines) {
-  if (kind === "loading") return t("multipath.loading");
   if (kind !== "problems") return t(`verdict.sentence.${kind}`);
   const [errors, warnings] = ["error", "warning"].map((severity) => countsText(headlines, { severities: [severity] }));
   const counts = errors && warnings ? t("verdict.and", { errors, warnings }) : errors || warnings;

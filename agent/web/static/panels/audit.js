@@ -5,9 +5,11 @@ import { allWarnings, auditVerdict, folded, openFindings, translated } from "../
 import { AcceptanceList } from "../audit_acceptances.js";
 import { answerViews } from "../audit_answers.js";
 import { button, fill, h, isolated, stateIcon, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { createLoader } from "../loaders.js";
 import { guestLabel } from "../multipath/guests.js";
 import { abbreviate, describeProblem, nextStep, stepOptions } from "../problems/text.js";
+import { sanSource } from "../san/source.js";
 import { formatTime, language, t, tOr } from "../strings.js";
 import { commandView, messageView } from "../widgets/command.js";
 
@@ -27,15 +29,18 @@ export function mount(root, app) {
 
 class Audit {
   #app;
+  #san;
   #load;
+  #report = null;
   #timer = 0;
   /** The displayed checks as JSON. An unchanged report is not painted again, so that selected text stays selected. */
   #painted = "";
 
   constructor(root, app) {
     this.#app = app;
+    this.#san = sanSource(app);
     root.classList.add("audit");
-    this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
+    this.summary = h("p", { class: "muted", role: "status" }, loadingNote());
     this.refresh = button(t("audit.refresh"), () => this.#refresh(), { class: "primary" });
     this.help = h("p", { class: "muted prose" }, HELP);
     this.list = h("ul", { class: "card audit-checks", "aria-label": t("nav.audit"), hidden: true });
@@ -56,14 +61,17 @@ class Audit {
     }, app.showError, () => this.#timer !== 0);
     const concernsAcceptances = ({ keys }) => keys.some((key) => key.startsWith("san/") || key.startsWith("ack/"));
     for (const kind of ["edit", "late-edit"]) app.live.on(kind, (edit) => this.#timer !== 0 && concernsAcceptances(edit) && this.#load());
+    for (const source of [app.headlines, this.#san]) source.on("changed", () => this.#translateAgain());
   }
 
   show() {
+    this.#san.setNeeded(this, language !== "en"); // the translation of a cause needs the names of its parts
     this.#timer ||= setInterval(() => document.hidden || this.#load(), POLL_MS);
     this.#load();
   }
 
   hide() {
+    this.#san.setNeeded(this, false);
     clearInterval(this.#timer);
     this.#timer = 0;
   }
@@ -84,10 +92,20 @@ class Audit {
     }
   }
 
+  /** The facts for a translation can arrive after the report. A problem that has ended keeps its words until the next report. */
+  #translateAgain() {
+    if (language === "en" || this.#timer === 0 || this.#report === null) return;
+    const problems = openFindings(this.#report).filter((finding) => finding.warnings);
+    if (problems.every((problem) => headlineOf(problem, this.#app.headlines))) this.#paint(this.#report);
+  }
+
   #paint(report) {
+    this.#report = report;
     const { answers, layers, verdict, examined, checks, cannot_see: blindSpots } = report;
     const [warnings, open] = [allWarnings(report), openFindings(report)];
-    const encoded = JSON.stringify([answers, report.conclusion, layers, verdict, examined, checks, blindSpots, open.map(({ message, hint, guests }) => [message, hint, guests])]);
+    const wordsOf = (problem) => problemWords(problem, this.#app.headlines, this.#san.value?.parts);
+    const problems = open.filter((finding) => finding.warnings).map((problem) => [wordsOf(problem), problem.guests]);
+    const encoded = JSON.stringify([answers, report.conclusion, layers, verdict, examined, checks, blindSpots, problems]);
     if (encoded === this.#painted) return;
     this.#painted = encoded;
     text(this.summary, auditVerdict(report).words);
@@ -99,7 +117,7 @@ class Audit {
     text(this.examined, t("audit.examined", { list: counts.map(([kind, n]) => t(`audit.count.${kind}`, { n })).join(", ") }));
 
     const gaps = verdict === "nothing-to-check" ? [] : gapItems(checks);
-    const findings = open.map((finding) => (finding.warnings ? problemItem(finding, this.#app.headlines) : warningItem(finding)));
+    const findings = open.map((finding) => (finding.warnings ? problemItem(finding, wordsOf(finding)) : warningItem(finding)));
     const items = [...findings, ...gaps, ...noteItems(checks, false), ...warnings.filter(({ accepted }) => accepted).map(warningItem)];
     fill(this.list, ...items);
     this.list.hidden = !items.length;
@@ -126,15 +144,22 @@ function warningItem(warning) {
   return item(warning.accepted ? "accepted" : warning.severity, warning.code, commandView(translated(warning, "title"), {}, { copy: false }), warningDetails(warning));
 }
 
-/** Show a problem as the Overview does. Only the `headlines` have the facts from which it is translated. */
-function problemItem(problem, headlines) {
-  const headline = headlines.problems.find(({ id, message }) => id === problem.id && message === problem.message);
-  const title = headline ? describeProblem(headline, headlines.causes.find(({ id }) => id === problem.cause)) : { words: problem.message };
-  const step = nextStep(headline ?? { hint: problem.hint, standard_step: null });
+const headlineOf = (problem, headlines) => headlines.problems.find(({ id, message }) => id === problem.id && message === problem.message);
+
+/** Return the title and the step of a problem as the Overview has them. Only the `headlines` have the facts for a translation. */
+function problemWords(problem, headlines, parts) {
+  const headline = headlineOf(problem, headlines);
+  const cause = headlines.causes.find(({ id }) => id === headline?.cause);
+  const title = headline ? describeProblem(headline, cause, parts) : { words: problem.message };
+  return { title, step: nextStep(headline ?? { hint: problem.hint, standard_step: null }) };
+}
+
+function problemItem(problem, { title, step }) {
   const langOf = ({ localized }) => ({ lang: localized ? language : "en" });
   const consequences = new Set(problem.warnings.filter(({ code }) => code === problem.code).map(({ consequence }) => consequence));
   const acceptable = problem.acceptable ? [] : problem.warnings.filter((warning) => warning.accept_command);
   return item(problem.severity, problem.code, messageView(title.words, langOf(title)), details(
+    ...(title.original ? [[t("audit.evidence"), messageView(title.original)]] : []),
     ...guestEntries(problem),
     ...[...consequences].map((consequence) => [t("audit.consequence"), messageView(consequence)]),
     ...(problem.hint ? [[t("audit.step"), commandView(step.words, langOf(step), stepOptions(problem))]] : []),

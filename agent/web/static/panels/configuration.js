@@ -13,6 +13,7 @@ import { StoragesTab } from "../configuration/tabs/storages.js";
 import { buildWrites, confirmTrial, confirmWrites, needsConfirmation } from "../configuration/writes.js";
 import { attr, h, text } from "../dom.js";
 import { focusIsLost, isShown } from "../focus.js";
+import { loadingNote } from "../freshness.js";
 import { affectsHosts, authorLabel, keyName } from "../history/labels.js";
 import { createLoader } from "../loaders.js";
 import { lunNames } from "../lun_names.js";
@@ -99,7 +100,7 @@ class Configuration {
 
   #build(root) {
     root.classList.add("configuration");
-    this.summary = h("p", { class: "muted", role: "status" }, t("configuration.loading"));
+    this.summary = h("p", { class: "muted", role: "status" }, loadingNote());
     this.tabs = h("nav", { class: "tabs", "aria-label": t("configuration.parts") });
     for (const name of PARTS) this.tabs.append(h("a", { href: this.#app.address("configuration", { part: name }), "data-part": name }, h("span", {}, t(`configuration.part.${name}`)), h("span", { class: "count muted" })));
     this.readOnly = h("p", { class: "card told", hidden: true }, t("configuration.read-only"));

@@ -3,6 +3,7 @@
 import { get } from "../api.js";
 import { ConflictCard } from "../conflicts/card.js";
 import { h, syncChildren, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { keyName } from "../history/labels.js";
 import { createLoader } from "../loaders.js";
 import { lunNames } from "../lun_names.js";
@@ -24,7 +25,7 @@ class Conflicts {
     this.#app = app;
     this.#names = lunNames(app);
     root.classList.add("conflicts");
-    this.summary = h("p", { class: "muted", role: "status" }, t("conflicts.loading"));
+    this.summary = h("p", { class: "muted", role: "status" }, loadingNote());
     this.explanation = h("p", { class: "muted prose" }, t("conflicts.what"));
     this.list = h("ul", { class: "conflict-list" });
     this.search = h("input", { type: "search", class: "search", placeholder: t("history.search"), "aria-label": t("history.search"), autocomplete: "off", spellcheck: "false" });

@@ -7,6 +7,7 @@ import { trackEditProgress, withoutSteps } from "../events/edit_progress.js";
 import { EventLog } from "../events/log.js";
 import { eventFilter, eventStyle, formatQuery, GROUPS, hasFilters, nodeOf, objectsOf, parseQuery } from "../events/query.js";
 import { EventSelection } from "../events/selection.js";
+import { loadingNote } from "../freshness.js";
 import { keyName, shortEditId } from "../history/labels.js";
 import { lunNames } from "../lun_names.js";
 import { followLabels } from "../san/names.js";
@@ -72,7 +73,7 @@ class Events {
 
   #build(root) {
     root.classList.add("events");
-    this.summary = h("p", { class: "muted", role: "status" }, t("events.loading"));
+    this.summary = h("p", { class: "muted", role: "status" }, loadingNote());
     this.kind = h("select", { "aria-label": t("events.kind") }, h("option", { value: "" }, t("events.any-kind")),
       Object.entries(GROUPS).map(([group, kinds]) => h("optgroup", { label: t(`events.group.${group}`) },
         h("option", { value: group }, t(`events.all.${group}`)),

@@ -1,6 +1,7 @@
 // The History panel: edits with their authors and reasons, newest first, the rollout of the latest edit, and reverting.
 
 import { button, h, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { EditList } from "../history/edit_list.js";
 import { EditLog } from "../history/edit_log.js";
 import { HistoryFilters } from "../history/filters.js";
@@ -23,7 +24,7 @@ export function mount(root, app) {
 }
 
 class History {
-  #summary = h("p", { class: "muted", role: "status" }, t("history.loading"));
+  #summary = h("p", { class: "muted", role: "status" }, loadingNote());
   #error = h("p", { class: "fault", role: "alert", hidden: true });
   #more = button(t("history.older"), () => this.#loadOlder(), { hidden: true });
   #log = new EditLog((edit) => this.#list.expand(edit));

@@ -2,6 +2,7 @@
 
 import { get } from "../api.js";
 import { attr, button, fill, h, syncChildren, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { IncidentEntry } from "../incidents/entry.js";
 import { unobservedText } from "../incidents/labels.js";
 import { Timeline } from "../incidents/timeline.js";
@@ -83,7 +84,7 @@ class Incidents {
     this.#app.setParameters(this.#query);
     this.by.value = this.#query.by;
     this.later.disabled = this.#query.until === "";
-    text(this.summary, t("multipath.loading"));
+    fill(this.summary, loadingNote());
     this.#load();
   }
 

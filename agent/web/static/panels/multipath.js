@@ -1,6 +1,7 @@
 // The Multipath panel: LUN counts by state, and the grid of all LUNs on all nodes.
 
 import { attr, button, h, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { isDown, LAST_PATH, stateLabel } from "../multipath/cells.js";
 import { CellCounts, nodeColumns } from "../multipath/columns.js";
 import { Grid } from "../multipath/grid.js";
@@ -91,7 +92,7 @@ class Multipath {
 
   #build(root) {
     root.classList.add("multipath");
-    this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
+    this.summary = h("p", { class: "muted", role: "status" }, loadingNote());
     this.chips = h("div", { class: "chips", role: "group", "aria-label": t("multipath.states") });
     syncChildren(this.chips, CHIPS, (state) => state, (state) => {
       const chip = button("", () => this.#toggleState(state), { class: "chip none", "data-state": state, "aria-pressed": "false" });

@@ -1,6 +1,7 @@
 // The Nodes panel: the status and details of each node, and the connectivity between nodes.
 
 import { attr, h, syncChildren, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { LiveResource } from "../live.js";
 import { NodeCard } from "../nodes/card.js";
 import { ConnectivityMatrix } from "../nodes/connectivity.js";
@@ -26,7 +27,7 @@ class Nodes {
   constructor(root, app) {
     this.#app = app;
     root.classList.add("nodes");
-    this.summary = h("p", { class: "muted", role: "status" }, t("nodes.loading"));
+    this.summary = h("p", { class: "muted", role: "status" }, loadingNote());
     this.list = h("ul", { class: "card openable", "aria-label": t("nodes.title"), hidden: true });
     this.connectivity = new ConnectivityMatrix();
     root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nodes.title")), this.summary), this.list, this.connectivity.element);

@@ -1,6 +1,7 @@
 // The SAN panel: hosts, fabrics and controllers as a diagram and a table, and whether the selected part can be taken down.
 
 import { h, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { Diagram } from "../san/diagram.js";
 import { SanModel } from "../san/model.js";
 import { Selection } from "../san/selection.js";
@@ -24,7 +25,7 @@ class SanPanel {
     this.#source = sanSource(app);
     root.classList.add("san");
     const toggle = (id) => this.#select(id === this.#selected ? "" : id);
-    this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
+    this.summary = h("p", { class: "muted", role: "status" }, loadingNote());
     this.diagram = new Diagram(toggle, (wwid) => app.headlines.deadLunName(wwid));
     this.traffic = new Traffic(app);
     this.table = new PartTable(toggle);

@@ -2,6 +2,7 @@
 
 import { get } from "../api.js";
 import { button, h, syncChildren, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { createLoader } from "../loaders.js";
 import { t } from "../strings.js";
 import { taskAccess } from "../tasks/access.js";
@@ -36,7 +37,7 @@ class Tasks {
     this.#app = app;
     this.#access = taskAccess(app);
     root.classList.add("tasks");
-    this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
+    this.summary = h("p", { class: "muted", role: "status" }, loadingNote());
     this.rescan = button(t("tasks.rescan.open"), () => this.#rescan(), { class: "primary", hidden: true });
     this.help = h("p", { class: "muted prose" });
     this.missing = h("p", { class: "fault", role: "alert", hidden: true });

@@ -20,7 +20,7 @@ const STYLES = { healthy: "healthy", pending: "pending", maintenance: "pending",
 export function verdictOf(headlines) {
   const counts = countsText(headlines);
   const verdict = (kind, label = t(`verdict.label.${kind}`)) => ({ kind, style: STYLES[kind] ?? "unknown", label });
-  if (headlines.state === null) return verdict("loading", t("multipath.loading"));
+  if (headlines.state === null) return verdict("loading", t("shell.loading"));
   if (!headlines.isCurrent) return verdict("stale", counts ? `${counts}?` : t("verdict.label.unknown"));
   if (counts) return { kind: "problems", style: headlines.count("error") > 0 ? "failed" : "degraded", label: counts };
   const kind = Object.hasOwn(KINDS, headlines.state) ? KINDS[headlines.state] : "unknown";

@@ -42,11 +42,16 @@ function remainder(cause, { paths_left: left, nodes, nodes_without_disk: without
 
 const nodeList = (nodes) => (nodes.length > MAX_NODES ? t("san.count.node", { n: nodes.length }) : nodes.join(", "));
 
-/** Return the title of a part. The ID of a part that is not listed is parsed. */
-function titleOf(id, parts) {
+/**
+ * Return the title of a part. The ID of a part that is not listed is parsed.
+ *
+ * `parts` maps IDs to the parts of the SAN. If it lacks one that the title needs, `unknown(id)` stands in for it, and may return null.
+ */
+export function titleOf(id, parts, unknown = String) {
   if (parts.has(id)) return partTitle(parts.get(id));
   const [, kind, near, far] = /^(host|link|node-controller):([^>]*)>?(.*)$/s.exec(id) ?? [];
-  if (!kind) return id;
+  if (!kind) return unknown(id);
   if (kind === "host") return t("history.key.member/", { id: near });
-  return `${titleOf(near, parts)} → ${titleOf(kind === "link" ? far : `controller:${far}`, parts)}`;
+  const ends = [near, kind === "link" ? far : `controller:${far}`].map((end) => titleOf(end, parts, unknown));
+  return ends.includes(null) ? null : ends.join(" → ");
 }

@@ -11,6 +11,7 @@ import { paintGroupedFindings } from "../configuration/findings.js";
 import { removalsOf, removalsView } from "../configuration/removals.js";
 import { dryRunWrites } from "../configuration/tabs/preview.js";
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
+import { loadingNote } from "../freshness.js";
 import { shortEditId } from "../history/labels.js";
 import { Rollout } from "../history/rollout.js";
 import { lunNames } from "../lun_names.js";
@@ -42,7 +43,7 @@ export class TrialCard {
     this.#path = `/v1/trials/${segment(trial.id)}`;
     this.#onRemoved = onRemoved;
     this.origin = isolated("", { class: "muted" });
-    this.status = h("p", { class: "state", role: "status" }, stateIcon("pending"), h("strong", {}, t("multipath.loading")));
+    this.status = h("p", { class: "state", role: "status" }, stateIcon("pending"), h("strong", {}, loadingNote()));
     this.message = isolated("", { lang: "en" });
     this.evidence = h("ul", { class: "faults", lang: "en" });
     this.progress = h("label", { class: "choice" }, h("progress", { max: trial.soak_seconds, value: 0 }), h("span"));

@@ -155,6 +155,24 @@ def test_only_the_problem_that_was_shown_is_accepted():
         assert any(item["message"].startswith("problem ") for item in plan["remaining"])
 
 
+def test_a_failed_path_that_remains_is_listed_once():
+    def unacceptable(night, name):
+        return [item["message"] for item in night.json("accept", name, "--dry-run")["remaining"] if item["id"] is None]
+
+    with running_night("pure-fc") as night:
+        night.fail("n2-hba1", vanish=True, seconds=SETTLED)
+        [lost] = problems(night)
+        night.fail("CT0.FC0", seconds=SETTLED)
+        [port] = [item for item in problems(night) if item["id"] != lost["id"]]
+        listed = unacceptable(night, lost["id"])
+        assert f"problem {port['id']}: {port['message']}" in listed
+        assert not any("a path has failed" in message for message in listed)
+
+        plan = night.json("accept", lost["id"], "--reason", "one cable")
+        night.cluster.wait(SETTLED)
+        assert {item["id"] for item in problems(night)} <= {port["id"], *(item.get("problem") for item in plan["remaining"])}
+
+
 def test_an_acceptance_expires_and_is_listed_until_then():
     with running_night("me5-iscsi") as night:
         night.fail("n2-hba1", vanish=True)
@@ -169,7 +187,8 @@ def test_an_acceptance_expires_and_is_listed_until_then():
         [(_, repeated)] = audit_warnings(night)
         plan = night.json("accept", repeated["id"], "--expires", "5m", "--reason", "new card \x1b[2J")
         uncovered = [item["id"] for item in plan["remaining"]]
-        assert "when it expires" in night.json("accept", *uncovered, "--expires", "5m", "--dry-run")["silenced"][0]["ends"]
+        first = night.json("accept", *uncovered, "--expires", "5m", "--dry-run")["silenced"][0]
+        assert "when it expires" in first["ends"] and first["ends_keys"] == ["uncovered", "at-the-latest"]
         [listed] = acceptances(night)
         assert (listed["kind"], listed["by"], listed["nodes"], len(listed["ids"])) == ("paths", "n1", ["n2"], 4)
         assert listed["person"] and listed["expires"] > listed["since"]
