@@ -8,6 +8,7 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from store.health.detail import ALL_OR_NOTHING, Detail
+from store.limits import limit
 
 
 class GuestType(StrEnum):
@@ -47,3 +48,16 @@ class Guests(Detail, frozen=True):
     def hashable(self) -> "Guests":
         """Return a copy with tuples instead of lists."""
         return replace(self, running=tuple(self.running or ()), on_images=tuple(self.on_images or ()) or UNSET)
+
+
+def bounded_guests(guests: Guests | None) -> Guests | None:
+    """Return the guests that a peer reports, within this node's own limits. In the result, `running` includes those `on_images`."""
+    if guests is None or guests.running is UNSET:
+        return None
+    if not guests.running and not guests.on_images and not guests.omitted:
+        return Guests((), 0, guests.complete)
+    reported = (*guests.running, *(guests.on_images or ()))
+    length = limit("guest_name_chars")
+    listed = tuple(Guest(guest.type[:length], guest.id, guest.name and guest.name[:length]) for guest in reported[: limit("map_guests")])
+    omitted = min(max(guests.omitted, 0), 2**31) + len(reported) - len(listed)
+    return Guests(listed, omitted, guests.complete, listed[len(guests.running) :] or UNSET)

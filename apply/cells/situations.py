@@ -16,7 +16,7 @@ the inventory, and the situation has `iqn.*` in its place. An array with one tar
 
 import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import cached_property, lru_cache
 from typing import Any
 from weakref import WeakValueDictionary
@@ -24,6 +24,7 @@ from weakref import WeakValueDictionary
 import msgspec
 from msgspec import UNSET
 
+from apply.cells.guests import bounded_guests
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from store.codes.entry import Code
 from store.health.cells import MULTIPATH_MAP, Cell, CellView
@@ -96,6 +97,7 @@ class Inventory:
         "__weakref__",
         "accepted_size",
         "alias",
+        "bounded_guests",
         "disk",
         "encoded",
         "guests",
@@ -122,6 +124,9 @@ class Inventory:
         guests = detail.guests
         self.guests = None if guests is UNSET or guests.running is UNSET else guests.hashable()
         """The running guests in a hashable form, or None if they are unknown."""
+        bounded = bounded_guests(self.guests)
+        self.bounded_guests = self.guests if bounded == self.guests else bounded
+        """The result of `bounded_guests`, which is usually the same object."""
 
     def fields(self) -> dict[str, Any]:
         """Decode the plain values."""
@@ -224,6 +229,12 @@ def split_cell(cell: CellView, seq: int = 0) -> MapCell:
         names = {path.replace(target, ANY_TARGET): name for path, name in names.items()}
     devices = shared_devices(measures.sysfs, names)
     return MapCell(cell.id, _situation_from(encoded), shared_inventory(own, target), devices, seq, cell.observed_at)
+
+
+def cells_with_use(cells: Iterable[MapCell], use: str) -> list[MapCell]:
+    """Return the cells that have this entry in `used_by`. Most of the others are not decoded."""
+    encoded = _encode(use)
+    return [cell for cell in cells if encoded in cell.inventory.encoded and use in cell.inventory.uses()]
 
 
 def shared_situation(fields: SituationFields) -> Situation:

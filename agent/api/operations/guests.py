@@ -9,9 +9,9 @@ from agent.reports.guests.report import GuestReport
 from agent.responses.guests import GuestDetailsJson, GuestListJson
 
 
-async def _report(node: Node) -> GuestReport:
+async def _report(node: Node, called: str | None = None) -> GuestReport:
     await node.view.prepare_diagnosis()
-    return GuestReport(node)
+    return GuestReport(node, called)
 
 
 async def get_guests(node: Node, _: Request) -> JsonResponse[GuestListJson]:
@@ -21,8 +21,9 @@ async def get_guests(node: Node, _: Request) -> JsonResponse[GuestListJson]:
 
 async def get_guest(node: Node, request: Request) -> JsonResponse[GuestDetailsJson]:
     """Return a guest by its ID or name. If several nodes have such a guest, `node` selects one."""
-    report = await _report(node)
-    return json_response(report.details(request.path_params["guest"], request.query_params.get("node")))
+    text = request.path_params["guest"]
+    report = await _report(node, text)
+    return json_response(report.details(text, request.query_params.get("node")))
 
 
 OPERATIONS = (

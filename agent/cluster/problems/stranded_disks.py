@@ -10,7 +10,6 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from agent.cluster.diagnosis.impact.collect import bounded_guests
 from agent.cluster.diagnosis.impact.dead_disks import codes_without_io
 from agent.cluster.problems.san_errors import disks_on
 from agent.cluster.san.faults.direct_paths import lost_direct_paths, unplugged_ports
@@ -19,7 +18,7 @@ from agent.cluster.san.graph import LinkState
 from agent.cluster.san.parts import Link
 from agent.cluster.san.ports import path_ends
 from agent.cluster.view.cluster_view import ClusterView
-from apply.cells.guests import Guests
+from apply.cells.guests import Guests, bounded_guests
 from apply.cells.remembered import StrandedDisk
 from apply.cells.situations import split_cell
 from apply.health.nvme.luns import disk_cells
@@ -62,11 +61,11 @@ def _shown_disks(view: ClusterView, node: str) -> Iterator[StrandedDisk]:
     for wwids in maps.groups.values():
         codes = codes_without_io(maps.cells[wwids[0]])
         for wwid in wwids if codes else ():
-            yield StrandedDisk(wwid, codes, bounded_guests(maps.cells[wwid].inventory.guests) or Guests())
+            yield StrandedDisk(wwid, codes, maps.cells[wwid].inventory.bounded_guests or Guests())
     for nqn, subsystem in view.subsystems(node).items():
         for name, cell in disk_cells(subsystem).items() if codes_without_io(subsystem) else ():
             if codes := codes_without_io(cell):
-                yield StrandedDisk(name, codes, bounded_guests(split_cell(cell).inventory.guests) or Guests(), subsystem=nqn)
+                yield StrandedDisk(name, codes, split_cell(cell).inventory.bounded_guests or Guests(), subsystem=nqn)
     yield from _dead_direct_uses(view, node)
 
 

@@ -2,11 +2,10 @@
 
 from collections.abc import Set
 
-from agent.cluster.diagnosis.impact.collect import bounded_guests
 from agent.cluster.diagnosis.impact.namespaces import LunRows
 from agent.cluster.view.cluster_view import ClusterView
 from agent.features.incidents.model import GuestDisk
-from apply.cells.guests import GuestType
+from apply.cells.guests import GuestType, bounded_guests
 from apply.cells.situations import split_cell
 from store.codes.guests import GUEST_RUNNING_TWICE
 

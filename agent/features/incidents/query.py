@@ -17,7 +17,7 @@ from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.parts import Part
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
-from agent.cluster.view.queries.guests import running_guests
+from agent.cluster.view.queries.guests import is_called, running_guests
 from agent.cluster.view.queries.lun_names import resolve_lun
 from agent.cluster.view.time_format import format_timestamp
 from agent.features.incidents.change_words import read_change
@@ -73,7 +73,7 @@ class Query(NamedTuple):
         """Yield the filters that name nothing in the cluster now."""
         for field, terms in self.filters(view).items():
             if field == "guest":
-                exists = any(guest.is_called(term) for guest in running_guests(view, ()) for term in terms)
+                exists = any(running_guests(view, (), partial(is_called, text=term)) for term in terms)
             elif field == "part":
                 exists = bool(self.parts(view))
             else:

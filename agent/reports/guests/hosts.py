@@ -1,20 +1,20 @@
 """The facts about each node that the reports on guests need. They are read once per request, and shared by all guests."""
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence, Set
+from collections.abc import Collection, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
-from functools import cache
 
 from agent.cluster.san.paths import SanNode
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.guests import luns_with_unlisted_guests
 from agent.reports.san.stop_evidence import report_doubts
-from apply.cells.multipath_map import MapDetail
-from apply.cells.situations import Inventory, split_cell
+from apply.cells.situations import MapCell, cells_with_use, split_cell
 from apply.volumes.usage import MAX_USES
 from store.errors import abbreviate_list
-from store.health.detail import read_detail
 from store.health.matrix import CellState
+
+_Disks = list[tuple[str, Sequence[str]]]
+"""The WWID and the uses of each disk."""
 
 
 @dataclass(frozen=True)
@@ -37,20 +37,24 @@ class GuestHost:
         return set().union(*(self.luns_by_group[group] for group in groups))
 
 
-def guest_hosts(view: ClusterView) -> dict[str, GuestHost]:
-    """Return the facts about all nodes."""
-    uses_of = cache(_uses)  # most nodes report the same inventory for a LUN
-    return {name: _guest_host(view, node, uses_of) for name, node in view.san().nodes.items()}
+def guest_hosts(view: ClusterView, luns: Set[str] | None = None) -> dict[str, GuestHost]:
+    """Return the facts about all nodes. With `luns`, they describe only the volume groups on those, and the uses of their members."""
+    return {name: _guest_host(view, node, luns) for name, node in view.san().nodes.items()}
 
 
-def _uses(inventory: Inventory) -> Sequence[str]:
-    return read_detail(inventory.fields(), MapDetail).used_by or ()
+def _maps_around(maps: Mapping[str, MapCell], luns: Set[str], other_disks: _Disks) -> list[MapCell]:
+    """Return the maps of these LUNs, and those that share a volume group with one of them."""
+    own = [maps[wwid] for wwid in luns if wwid in maps]
+    uses = {use for cell in own for use in cell.inventory.uses()}
+    uses.update(use for wwid, listed in other_disks if wwid in luns for use in listed)
+    return own + [cell for use in uses if use.partition(":")[0] == "pv" for cell in cells_with_use(maps.values(), use)]
 
 
-def _guest_host(view: ClusterView, node: SanNode, uses_of: Callable[[Inventory], Sequence[str]]) -> GuestHost:
-    disks = [(wwid, uses_of(cell.inventory)) for wwid, cell in view.maps(node.name).cells.items()]
-    disks += [(wwid, uses_of(split_cell(cell).inventory)) for wwid, cell in view.namespaces(node.name).items()]
+def _guest_host(view: ClusterView, node: SanNode, luns: Set[str] | None) -> GuestHost:
+    disks: _Disks = [(wwid, split_cell(cell).inventory.uses()) for wwid, cell in view.namespaces(node.name).items()]
     disks += [(disk.wwid or disk.dev, disk.used_by) for disk in view.direct_disks(node.name).disks]
+    maps = view.maps(node.name).cells
+    disks += [(cell.id, cell.inventory.uses()) for cell in (maps.values() if luns is None else _maps_around(maps, luns, disks))]
     groups_by_lun, luns_by_group = defaultdict(set), defaultdict(set)
     for wwid, uses in disks:
         for use in uses:

@@ -12,7 +12,7 @@ A guest with an image file on a LUN gets no yes, because a healthy LUN does not 
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Set
+from collections.abc import Collection, Iterable, Iterator, Mapping, Set
 from typing import NamedTuple
 
 from agent.cluster.diagnosis.cluster import Evidence
@@ -47,17 +47,18 @@ class _Veto(NamedTuple):
 class MigrationCheck:
     """The answers for all guests. Each LUN is checked once per node, so that a guest costs only a few set operations."""
 
-    def __init__(self, evidence: Evidence, san: San, hosts: Mapping[str, GuestHost]) -> None:
+    def __init__(self, evidence: Evidence, san: San, hosts: Mapping[str, GuestHost], luns: Set[str] | None = None) -> None:
+        """Check all LUNs, or only the `luns` that `relevant_luns` has returned for the guests in question."""
         self._evidence = evidence
         self._san = san
         self._hosts = hosts
         self._present: dict[str, set[str]] = defaultdict(set)
         self._unfit: dict[str, dict[_Veto, set[str]]] = defaultdict(lambda: defaultdict(set))
-        for row in evidence.luns.by_wwid.values():
+        for row in _selected(evidence.luns.by_wwid, luns):
             for node, obstacle in _check_row(row, hosts):
                 self._record(node, row.id, obstacle)
         self._differing_names: dict[str, Mapping[str, str]] = {}
-        for row in evidence.rows[MULTIPATH_MAP].values():
+        for row in _selected(evidence.rows[MULTIPATH_MAP], luns):
             if names := dict(map_differences(row)).get(NAMES_DIFFER):
                 self._differing_names[row.id] = names
         for error in evidence.san_errors:
@@ -139,6 +140,18 @@ class MigrationCheck:
                 yield _Veto(UNKNOWN, f"storage {name} is not enabled on {target}")
             elif row is not None and target in row.nodes and row.nodes[target].state is not CellState.HEALTHY:
                 yield _Veto(UNKNOWN, f"storage {name} is {row.nodes[target].state}")
+
+
+def relevant_luns(guests: Iterable[RunningGuest], hosts: Mapping[str, GuestHost]) -> set[str]:
+    """Return the LUNs on which the answers for these guests depend."""
+    luns: set[str] = set()
+    for guest in guests:
+        luns.update(guest.luns, hosts[guest.node].unlisted, *(host.group_members(guest.luns) for host in hosts.values()))
+    return luns
+
+
+def _selected(rows: Mapping[str, Row], luns: Set[str] | None) -> list[Row]:
+    return [row for wwid, row in rows.items() if luns is None or wwid in luns]
 
 
 def map_state(effective: EffectiveCell) -> CellState:

@@ -11,12 +11,12 @@ from agent.cluster.diagnosis.scope import concerns_guest, scope_to_disks, scope_
 from agent.cluster.problems.documents import list_including
 from agent.cluster.san.parts import host_port_id
 from agent.cluster.san.ports import path_ends
-from agent.cluster.view.queries.guests import RunningGuest, running_guests
+from agent.cluster.view.queries.guests import RunningGuest, has_libvirt_guest, is_called, running_guests
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san.reasons import current_reasons
 from agent.node import Node
 from agent.reports.guests.hosts import guest_hosts
-from agent.reports.guests.migration import SCOPE, MigrationCheck, map_state
+from agent.reports.guests.migration import SCOPE, MigrationCheck, map_state, relevant_luns
 from agent.reports.headlines import headline_problem
 from agent.responses.guests import GuestDetailsJson, GuestDiskJson, GuestGapJson, GuestListJson, GuestPathJson, GuestSummaryJson
 from agent.responses.headlines import HeadlineProblemJson
@@ -42,20 +42,23 @@ from store.shell import shell_command
 class GuestReport:
     """The guests at one moment. Await `ClusterView.prepare_diagnosis` first."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, called: str | None = None) -> None:
+        """Read all guests, or only those with the ID or name in `called`."""
         self._node = node
         view = self._view = node.view
         self._evidence = node.problems.snapshot()
         self._san = view.san()
-        self._hosts = guest_hosts(view)
         self._members = [name for name, member in self._san.nodes.items() if not member.left]
-        self._guests = [guest for guest in running_guests(view, view.fresh_nodes()) if guest.node in self._members]
+        fresh = view.fresh_nodes()
+        running = running_guests(view, fresh, None if called is None else lambda guest: is_called(guest, called))
+        self._guests = [guest for guest in running if guest.node in self._members]
+        self._hosts = guest_hosts(view, None if called is None else {wwid for guest in self._guests for wwid in guest.luns})
         # The cluster's diagnosis omits a node in maintenance, but its guests still have the problems.
         in_maintenance = {guest.node for guest in self._guests if self._san.nodes[guest.node].maintenance}
         self._evidence_including = {name: node.problems.snapshot(including=name) for name in in_maintenance}
-        with_libvirt = {guest.node for guest in self._guests if guest.current and guest.guest.type == GuestType.LIBVIRT}
-        self._without_guest_states = {name for name in with_libvirt if not _reports_guest_states(view, name)}
-        self._migration = MigrationCheck(self._evidence, self._san, self._hosts)
+        self._without_guest_states = {name for name in fresh if not _reports_guest_states(view, name) and has_libvirt_guest(view, name)}
+        luns = None if called is None else relevant_luns(self._guests, self._hosts)
+        self._migration = MigrationCheck(self._evidence, self._san, self._hosts, luns)
 
     async def listing(self) -> GuestListJson:
         """Return all guests."""

@@ -4,13 +4,11 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import chain, groupby
 
-from msgspec import UNSET
-
 from agent.cluster.diagnosis.impact.dead_disks import codes_without_io
 from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
 from agent.responses.cells import GuestsJson, ImpactJson
 from apply.cells.direct_disks import DirectDisk
-from apply.cells.guests import Guest, Guests
+from apply.cells.guests import Guests, bounded_guests
 from apply.cells.situations import split_cell
 from store.codes.entry import Severity
 from store.health.cells import MULTIPATH_MAP, CellView
@@ -48,16 +46,15 @@ def guests_json(cells: Iterable[EffectiveCell], disks: Iterable[DirectDisk] = ()
 
     The guests that different cells omit may be the same. `omitted` is then a lower bound, and the result is not `complete`.
     """
-    reports = [*(disk.guests or None for disk in disks), *_current_guests(cells)]
-    return _merged_json([bounded_guests(guests) for guests in reports])
+    return _merged_json([*(bounded_guests(disk.guests or None) for disk in disks), *_current_guests(cells)])
 
 
 def cell_guests_json(cell: CellView | None, disks: Sequence[DirectDisk] = ()) -> GuestsJson | None:
     """Return the guests on these disks and in one current cell, like `guests_json`."""
-    reports = [disk.guests or None for disk in disks]
+    reports = [bounded_guests(disk.guests or None) for disk in disks]
     if cell is not None:
-        reports.append(split_cell(cell).inventory.guests)
-    return _merged_json([bounded_guests(guests) for guests in reports])
+        reports.append(split_cell(cell).inventory.bounded_guests)
+    return _merged_json(reports)
 
 
 def has_guests(report: GuestsJson | None) -> bool:
@@ -119,8 +116,8 @@ def _last_impact(rows: Iterable[Row], storages_on: StoragesOn) -> Iterator[Impac
         for node in nodes_of[layout]:
             rows_by_node.setdefault(node, []).append(row)
     for node, dead in sorted(rows_by_node.items()):
-        reports = dict.fromkeys(split_cell(cell).inventory.guests for row in dead if (cell := row.nodes[node].cell) is not None)
-        guests = _merged_json([bounded_guests(report) for report in reports])
+        reports = dict.fromkeys(split_cell(cell).inventory.bounded_guests for row in dead if (cell := row.nodes[node].cell) is not None)
+        guests = _merged_json(list(reports))
         if has_guests(guests):
             yield {"node": node, "storages": storages_on.of_luns([row.id for row in dead], node), "guests": guests, "last_reported": True}
 
@@ -141,18 +138,5 @@ def _current_guests(cells: Iterable[EffectiveCell]) -> Iterable[Guests | None]:
         if cell is None or effective.state in _UNKNOWN_STATES:
             reports[None] = None
         else:
-            reports[split_cell(cell).inventory.guests] = None
+            reports[split_cell(cell).inventory.bounded_guests] = None
     return reports
-
-
-def bounded_guests(guests: Guests | None) -> Guests | None:
-    """Return the guests that a peer reports, within this node's own limits. In the result, `running` includes those `on_images`."""
-    if guests is None or guests.running is UNSET:
-        return None
-    if not guests.running and not guests.on_images and not guests.omitted:
-        return Guests((), 0, guests.complete)
-    reported = (*guests.running, *(guests.on_images or ()))
-    length = limit("guest_name_chars")
-    listed = tuple(Guest(guest.type[:length], guest.id, guest.name and guest.name[:length]) for guest in reported[: limit("map_guests")])
-    omitted = min(max(guests.omitted, 0), 2**31) + len(reported) - len(listed)
-    return Guests(listed, omitted, guests.complete, listed[len(guests.running) :] or UNSET)

@@ -1,9 +1,8 @@
 """The running guests with their disks. Nodes report the guests of each disk, and this module inverts these lists."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 
-from agent.cluster.diagnosis.impact.collect import bounded_guests
 from agent.cluster.diagnosis.impact.text import guest_label
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.responses.cells import GuestsJson
@@ -11,7 +10,7 @@ from agent.responses.guests import RunningGuestJson
 from apply.cells.audit.current_mounts import CurrentMountFacts
 from apply.cells.audit.facts import read_facts
 from apply.cells.direct_disks import DirectDisk
-from apply.cells.guests import Guest, Guests
+from apply.cells.guests import Guest, Guests, GuestType, bounded_guests
 from apply.cells.situations import split_cell
 from store.health.cells import AUDIT_FACTS
 from store.health.matrix import CellState
@@ -40,9 +39,8 @@ class RunningGuest:
         return guest_label(self.json())
 
     def is_called(self, text: str) -> bool:
-        """Return whether the text is the guest's ID, its name or its label, in any case."""
-        names = (str(self.guest.id or ""), self.guest.name, self.label, self.label.partition(" (")[0])
-        return text.strip().lower() in (name.lower() for name in names if name)
+        """Return whether the text names the guest, as the function `is_called` decides."""
+        return is_called(self.guest, text)
 
     def json(self) -> RunningGuestJson:
         """Return the JSON form."""
@@ -57,25 +55,59 @@ class RunningGuest:
         }
 
 
-def running_guests(cells: ReportedCells, fresh_nodes: Collection[str]) -> list[RunningGuest]:
-    """Return the guests by ID and name. Those in an old report are included, unless they now run on another node."""
+def is_called(guest: Guest, text: str) -> bool:
+    """Return whether the text is the guest's ID, its name or its label, in any case."""
+    wanted = text.strip().lower()
+    if guest.name and wanted == guest.name.lower():
+        return True
+    if guest.id is not None and str(guest.id) not in wanted:  # every other form contains the ID
+        return False
+    label = guest_label({"type": guest.type, "id": guest.id, "name": guest.name}).lower()
+    return wanted in (label, label.partition(" (")[0]) or (bool(guest.id) and wanted == str(guest.id))
+
+
+def running_guests(cells: ReportedCells, fresh_nodes: Collection[str], where: Callable[[Guest], bool] | None = None) -> list[RunningGuest]:
+    """Return the guests by ID and name. Those in an old report are included, unless they now run on another node.
+
+    With `where`, only the guests that pass this test are returned, and the others cost little.
+    """
+    listings = [listing for node in cells.node_names() for listing in _listings(cells, node)]
+    if where is not None:
+        wanted = {_identity(guest) for guest, _, _, _, _ in listings if where(guest)}
+        listings = [listing for listing in listings if _identity(listing[0]) in wanted]
     guests: dict[tuple[int, str, str], RunningGuest] = {}
-    for node in cells.node_names():
-        for wwid, disk, report in _guest_reports(cells, node):
-            if report is None:
-                continue
-            for guest in report.running or ():
-                # Maps and path devices are scanned at different times, so one of their lists may still lack the name.
-                key = (guest.id, "", node) if guest.id else (0, guest.name or "", node)
-                running = guests.setdefault(key, RunningGuest(guest, node, node in fresh_nodes))
-                if guest in (report.on_images or ()):
-                    running.images.add(wwid)
-                if disk is None:
-                    running.maps.add(wwid)
-                else:
-                    running.direct.append(disk)
+    for guest, node, wwid, disk, report in listings:
+        key = (*_identity(guest), node)
+        if key not in guests:
+            guests[key] = RunningGuest(guest, node, node in fresh_nodes)
+        running = guests[key]
+        if guest in (report.on_images or ()):
+            running.images.add(wwid)
+        if disk is None:
+            running.maps.add(wwid)
+        else:
+            running.direct.append(disk)
     current = {running.guest for running in guests.values() if running.current and running.guest.id}
-    return [running for _, running in sorted(guests.items()) if running.current or running.guest not in current]
+    listed = [running for _, running in sorted(guests.items()) if running.current or running.guest not in current]
+    return listed if where is None else [running for running in listed if where(running.guest)]
+
+
+def _identity(guest: Guest) -> tuple[int, str]:
+    # Maps and path devices are scanned at different times, so one of their lists may still lack the name.
+    return (guest.id, "") if guest.id else (0, guest.name or "")
+
+
+def _listings(cells: ReportedCells, node: str) -> Iterator[tuple[Guest, str, str, DirectDisk | None, Guests]]:
+    """Yield each mention of a guest, with the node, the WWID, the device if it is not a map, and the list that has the guest."""
+    for wwid, disk, report in _guest_reports(cells, node):
+        if report is not None:
+            for guest in report.running or ():
+                yield guest, node, wwid, disk, report
+
+
+def has_libvirt_guest(cells: ReportedCells, node: str) -> bool:
+    """Return whether a node's last report has a guest of libvirt."""
+    return any(listing[0].type == GuestType.LIBVIRT for listing in _listings(cells, node))
 
 
 def guests_on(cells: ReportedCells, node: str) -> GuestsJson:
@@ -118,10 +150,12 @@ def luns_with_unlisted_guests(cells: ReportedCells, node: str) -> set[str]:
 
 
 def _guest_reports(cells: ReportedCells, node: str) -> Iterator[tuple[str, DirectDisk | None, Guests | None]]:
-    for wwid, cell in cells.maps(node).cells.items():
-        if cell.state != CellState.MISSING:
-            yield wwid, None, bounded_guests(cell.inventory.guests)
+    maps = cells.maps(node)
+    missing = {situation for situation in maps.groups if situation.fields.state == CellState.MISSING}
+    for wwid, cell in maps.cells.items():
+        if cell.situation not in missing:
+            yield wwid, None, cell.inventory.bounded_guests
     for wwid, namespace in cells.namespaces(node).items():
-        yield wwid, None, bounded_guests(split_cell(namespace).inventory.guests)
+        yield wwid, None, split_cell(namespace).inventory.bounded_guests
     for disk in cells.direct_disks(node).disks:
         yield disk.wwid or disk.dev, disk, bounded_guests(disk.guests or None)

@@ -13,10 +13,11 @@ import msgspec
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.san.graph import San
 from agent.cluster.san.parts import NAMED_KINDS
-from agent.cluster.view.queries.guests import RunningGuest, running_guests
+from agent.cluster.view.queries.guests import RunningGuest, is_called, running_guests
 from agent.cluster.view.queries.volume_search import luns_of_volume, owner_of, split_volume
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.responses.guests import RunningGuestJson
+from apply.cells.guests import Guest
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.config.lun_names import WwidDigits, closest_name
@@ -146,11 +147,12 @@ def _is_part_of(phrase: str, name: str) -> bool:
 
 def _search_guests(phrase: str, owner: str, nodes: Collection[str], cells: ReportedCells, san: San) -> list[RunningGuest]:
     """Return the guests that the phrase names. `owner` is the ID of the guest whose volume it names."""
-    matches = []
-    for guest in running_guests(cells, {name for name, node in san.nodes.items() if node.fresh}):
-        is_named = guest.is_called(phrase) or _is_part_of(phrase, guest.guest.name or "") or owner == str(guest.guest.id)
-        if is_named and (not nodes or guest.node in nodes):
-            matches.append(guest)
+
+    def is_named(guest: Guest) -> bool:
+        return is_called(guest, phrase) or _is_part_of(phrase, guest.name or "") or owner == str(guest.id)
+
+    named = running_guests(cells, {name for name, node in san.nodes.items() if node.fresh}, is_named)
+    matches = [guest for guest in named if not nodes or guest.node in nodes]
     return sorted(matches, key=lambda guest: not guest.is_called(phrase))
 
 

@@ -7,11 +7,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.cluster.diagnosis.impact.collect import bounded_guests
 from agent.features.audit.checks.peers.presence import is_orchestrated
 from agent.host.storage.guests.names import named_guests
 from agent.host.storage.users import UserScanner
-from apply.cells.guests import Guest, Guests
+from apply.cells.guests import Guest, Guests, bounded_guests
 from apply.cells.situations import split_cell
 from apply.volumes.inventory.images import _is_log, _mount_of_open_file
 from store.health.cells import Cell
