@@ -18,6 +18,7 @@ These helpers serve the smaller caches, such as those of the reconciler. The mai
 | `SanIndex` | the pattern of each LUN on each node, the snapshot of the SAN, and its causes | `ClusterView` |
 | `AuditProblems` | the audit's part of the list of problems | `Problems` |
 | `RenderCache` | the rendered multipath.conf section of each LUN | `DesiredStateBuilder`, in `ApplyLoop` |
+| `ProblemListCache` | the grouped problems of the current evidence, each list with its last check of all LUNs | `Problems` |
 | `ReplyCache` | multipathd's parsed replies, map by map | `Host` |
 | `CachedRecords` | all records of the database | `NodeRecords` |
 | `CachedCell`, `MapObservations` | the last cell and the identified paths of each map | `PollState`, in `MapObserver` |

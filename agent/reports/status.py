@@ -10,7 +10,6 @@ from agent.cluster.diagnosis.impact.collect import impact_json
 from agent.cluster.diagnosis.learning import luns_being_learned
 from agent.cluster.diagnosis.outages import with_cause_findings
 from agent.cluster.problems.causes import causes_json
-from agent.cluster.problems.collector import storages_on
 from agent.cluster.problems.documents import problem_json
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.config_view import ConfigView
@@ -101,7 +100,7 @@ def _document(node: Node, luns: list[Any]) -> StatusJson:
         "causes": causes_json(view, evidence),
         "path_labels": path_labels(view, (cell for cell in sample_cells(view, view.node_names()) if cell.state != "healthy")),
         "drift": status_drift(view),
-        "affects": impact_json(evidence.luns.by_wwid.values(), storages_on(view)),
+        "affects": impact_json(evidence.luns.by_wwid.values(), evidence.storages_on),
         "counts": count_states(rows.values()),
         "luns": luns,
         "subsystems": [
@@ -130,7 +129,7 @@ def lun_json(node: Node, row: Row) -> AffectedLunJson:
         for name, cell in row.nodes.items()
     }
     lun = _build_lun(view.config, display_names(view), row, view.matrix.state_since(row.kind, row.id), cells)
-    return {**lun, "affects": impact_json([row], storages_on(view))}
+    return {**lun, "affects": impact_json([row], node.problems.storages_on())}
 
 
 def _identity(config: ConfigView, names: DisplayNames, row: Row) -> LunIdentityJson:

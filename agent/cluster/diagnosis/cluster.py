@@ -78,7 +78,7 @@ class Evidence:
     aliases: Mapping[str, str] = field(default_factory=dict)
     direct: DirectUses = field(default_factory=dict)
     outages: Outages = NO_OUTAGES
-    reasons: Reasons = NO_REASONS
+    reasons: Reasons = field(default_factory=lambda: NO_REASONS)
     """Why paths are down. It affects only the next steps, never a finding or an ID."""
     connection_failures: Mapping[str, ExplainedFailure] = field(default_factory=dict)
     """Why the local node cannot reach other nodes. It too affects only the next steps, because each node observes something else."""
@@ -117,6 +117,11 @@ class Evidence:
         return LunRows(self.rows, self.contributed)
 
     @cached_property
+    def resources(self) -> list[Finding]:
+        """The result of `resource_findings`."""
+        return list(resource_findings(self))
+
+    @cached_property
     def silent_in_outage(self) -> Set[str]:
         """The nodes whose silence is an error."""
         silent = {node for node, freshness in self.reporters.items() if freshness in _UNREACHABLE_CODES} - self.excused_nodes
@@ -147,7 +152,7 @@ class ClusterDiagnosis:
 
 def diagnose_cluster(evidence: Evidence, of_resources: Iterable[Finding] | None = None) -> ClusterDiagnosis:
     """Diagnose the cluster. All interfaces report this one result. Pass the result of `resource_findings` if it is known."""
-    of_resources = resource_findings(evidence) if of_resources is None else of_resources
+    of_resources = evidence.resources if of_resources is None else of_resources
     hosts = group_findings(host_findings(evidence), evidence.name_of, node_count=evidence.node_count)
     first = [*evidence.own, *_config_findings(evidence), *_not_yet_reported(hosts, evidence.own)]
     resources = group_findings(of_resources, evidence.name_of, evidence.aliases, evidence.node_count)

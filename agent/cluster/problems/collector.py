@@ -9,7 +9,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import cache, partial
+from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
@@ -20,7 +20,7 @@ from agent.cluster.diagnosis.accepted_setups import Setups
 from agent.cluster.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.cluster.diagnosis.direct_use import DirectUses, single_path_uses
 from agent.cluster.diagnosis.grouped.last_report import last_errors, unchecked_luns
-from agent.cluster.diagnosis.grouped.listing import problem_list, with_problem_list
+from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.diagnosis.impact.collect import StoragesOn
 from agent.cluster.diagnosis.nagios import PluginStatus, diagnose_current, plugin_status
 from agent.cluster.diagnosis.outages import Rows
@@ -28,9 +28,11 @@ from agent.cluster.diagnosis.redundancy import with_rank
 from agent.cluster.diagnosis.rows.outside_problems import named_namespaces, outside_problems
 from agent.cluster.problems.awaited_groups import AwaitedGroups
 from agent.cluster.problems.last_leads import LastLeads
+from agent.cluster.problems.list_cache import ProblemListCache
 from agent.cluster.problems.recorder import HISTORY_SECONDS, ProblemRecorder
 from agent.cluster.problems.san_errors import san_errors
 from agent.cluster.problems.sources import Contribution, ProblemSource, Scope
+from agent.cluster.problems.storage_lookup import storage_lookup
 from agent.cluster.problems.stranded_guests import StrandedGuests, last_reported_findings
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import command_aliases, display_names
@@ -47,8 +49,7 @@ from apply.cells.published_finding import read_notes
 from apply.cells.remembered import StrandedDisk
 from apply.config.checks.shadowed_options import defaults_needing_level, options_ignored_now
 from apply.config.checks.unseen_luns import check_mistyped_wwids
-from apply.config.expected_portals import is_enabled_on
-from apply.health.nvme.luns import namespace_cells
+from apply.memo import cache_last_call
 from store.codes.advice import Hint
 from store.codes.cluster import CLONE, LEVEL_ABOVE, NODE_BEHIND, NODE_TOO_OLD, STORAGE_FAILED
 from store.codes.distributions import Distribution, reported_distribution
@@ -96,7 +97,7 @@ class Problems:
     """The problems of the cluster, as this node sees it.
 
     The synchronous methods read the view as it is. Await `ClusterView.prepare_diagnosis` first, or they build changed rows on the event
-    loop. `rows`, `of_resources` and `snapshot` each extend the one before, and cost more.
+    loop. `rows`, `of_resources` and `snapshot` each extend the one before, and cost more. Their results are shared: never modify them.
     """
 
     def __init__(
@@ -112,6 +113,8 @@ class Problems:
         self._awaited_groups = AwaitedGroups()
         self._stranded_guests = StrandedGuests(view)
         self._last_leads = LastLeads(view, partial(_notes, view))
+        self._lists = ProblemListCache()
+        self._storage_lookup = cache_last_call(storage_lookup)
 
     def storages_in_setup(self, rows: Rows) -> set[str]:
         """Return the storages whose volume group is about to be created or found. Alerts and incidents leave them out."""
@@ -149,8 +152,7 @@ class Problems:
     async def copy(self, *, including: str = "") -> Evidence:
         """Return all problems in a form that a worker thread may read. A node that has not polled its host yet counts as unheard."""
         current = await self.current(including=including)
-        rows = {kind: dict(by_id) for kind, by_id in current.rows.items()}
-        return with_problem_list(replace(current, rows=rows, reporters=self._polled_reporters(current), grouped=None))
+        return self._lists.with_list(replace(current, reporters=self._polled_reporters(current), grouped=None))
 
     def verdict(self, whole: Evidence, diagnosis: ClusterDiagnosis) -> PluginStatus:
         """Return the status that `pathmesh check` has for a snapshot. `diagnosis` is its result of `diagnose_and_record`."""
@@ -194,11 +196,16 @@ class Problems:
         # The IDs are always those of the status, which omits a node in maintenance. No other ID could be shown or accepted.
         if including in self.view.maintenance():
             return replace(whole, grouped=self.snapshot().grouped)
-        return with_problem_list(whole)
+        return self._lists.with_list(whole)
 
     def of_resources(self) -> Evidence:
         """Return the problems of LUNs, subsystems and storages, for a caller that reads only `resource_findings`."""
-        return with_problem_list(self._evidence(self.rows()))
+        return self._lists.with_list(self._evidence(self.rows()))
+
+    def storages_on(self) -> StoragesOn:
+        """Return the lookup of the storages on each LUN. It remains the same object until one of its inputs changes."""
+        view = self.view
+        return self._storage_lookup(view.config, view.proxmox.users, view.volume_groups.groups, dict(view.matrix.rows(NVME_SUBSYSTEM)))
 
     def update_matrix(self) -> None:
         """Bring the matrix's `outside_problems` up to date. Every method that returns problems does that too."""
@@ -245,7 +252,7 @@ class Problems:
             rows=found.rows,
             reporters=found.reporters,
             node_count=len(view.node_names()),
-            storages_on=storages_on(view),
+            storages_on=self.storages_on(),
             name_of=display_names(view).short,
             aliases=command_aliases(view),
             label_paths=path_labeller(view),
@@ -404,43 +411,3 @@ def _needs_no_multipath(view: ClusterView, name: str) -> bool:
     if apply.state == ApplyState.NOT_APPLICABLE:
         return True
     return view.node_facts(name).daemon == "not-installed" and not apply.errors
-
-
-def storages_on(view: ClusterView) -> StoragesOn:
-    """Return a lookup of the storages that use a LUN, a namespace or a subsystem on a node.
-
-    It reads a snapshot, so a worker thread may call it.
-    """
-    config, proxmox_users, groups = view.config, view.proxmox.users, view.volume_groups.groups
-    subsystems = dict(view.matrix.rows(NVME_SUBSYSTEM))
-    on_namespaces: dict[str, set[str]] = {}
-    for storage in config.model.storages.values():
-        if base := config.model.base_namespace(storage):
-            on_namespaces.setdefault(base, set()).add(storage.id)
-
-    def find(wwid: str, node: str) -> list[str]:
-        if wwid not in subsystems:
-            return of_lun(wwid, node)
-        cell = subsystems[wwid].nodes[node].cell if node in subsystems[wwid].nodes else None
-        return sorted({name for namespace in (namespace_cells(cell) if cell is not None else ()) for name in of_lun(namespace, node)})
-
-    def of_lun(wwid: str, node: str) -> list[str]:
-        expected, storages = config.expected.get(wwid), config.model.storages
-        names = {consumer.storage for consumer in expected.consumers} & storages.keys() if expected else set()
-        if expected is None and wwid in groups:  # a namespace is never configured
-            names = {name for name, storage in storages.items() if storage.base is None and storage.options.get("vgname") in groups[wwid]}
-        names |= on_namespaces.get(wwid, set())
-        proxmox = {consumer.storage for consumer, nodes in proxmox_users.get(wwid, {}).items() if node in nodes.reporting}
-        return sorted(proxmox.union(name for name in names if is_enabled_on(storages[name], node)))
-
-    kinds: dict[object, int] = {}
-
-    @cache
-    def users_of(wwid: str) -> int:
-        expected = config.expected.get(wwid)
-        users = (tuple(expected.consumers) if expected else (), tuple(proxmox_users.get(wwid, {}).items()))
-        return kinds.setdefault(
-            (users, groups.get(wwid), wwid if wwid in subsystems or wwid in on_namespaces else ""), len(kinds)
-        )  # a number is cheaper to hash
-
-    return StoragesOn(find, users_of)

@@ -73,7 +73,7 @@ def doctor_findings(node: Node, of_files: Iterable[Finding] = ()) -> list[Findin
 def _listed_findings(node: Node, evidence: Evidence) -> list[Finding]:
     """Return this node's findings from the status. A cause in the SAN comes before the warnings that it explains."""
     name, outages, is_relevant = node.identity.name, evidence.outages, _relevance(node)
-    unplanned = replace(evidence, rows=outages.without_planned(evidence.rows, evidence.reporters))
+    unplanned = replace(evidence, rows=outages.without_planned(evidence.rows, evidence.reporters)) if outages.maintenance else evidence
     relevant = [item for item in diagnose_cluster(unplanned).findings if item.code != RETIRED_PATHS_BACK and is_relevant(item)]
     of_luns = [cause_finding(outage, relevant) for outage in outages.lun_causes if name in outage.nodes]
     causes = [item for item in of_luns if item.severity is not Severity.INFO]  # an unused LUN must not change the exit status

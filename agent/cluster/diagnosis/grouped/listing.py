@@ -1,13 +1,13 @@
 """The grouped list of problems, and the parts of it that concern some findings. This module does no I/O."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence, Set
+from collections.abc import Callable, Iterable, Sequence, Set
 from dataclasses import replace
 from functools import cached_property
 from operator import attrgetter
-from typing import NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
-from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, general_findings, host_findings, resource_findings
+from agent.cluster.diagnosis.cluster import RESOURCE_KINDS, Evidence, general_findings, host_findings
 from agent.cluster.diagnosis.grouped.attribution import attribute
 from agent.cluster.diagnosis.grouped.group import Group, on_nodes, restricted_to
 from agent.cluster.diagnosis.grouped.last_report import NOT_REPORTING
@@ -22,6 +22,8 @@ from store.codes.maps import COMMON_CAUSE
 from store.codes.storages import LVM_BLOCKED
 from store.health.cells import MULTIPATH_MAP
 
+_Answer = TypeVar("_Answer")
+
 
 class _Member(NamedTuple):
     finding: Finding
@@ -30,27 +32,39 @@ class _Member(NamedTuple):
 
 
 class ProblemList:
-    """The problems of the whole evidence. Nothing is computed before it is needed.
+    """The problems of the whole evidence. Nothing is computed before it is needed. Several threads may read it.
 
     An interface that shows a part of the cluster selects from this list, because grouping the part would give other IDs.
     """
 
     def __init__(self, evidence: Evidence) -> None:
         self._evidence = evidence
+        self._last_answer: tuple[object, Any] | None = None
+
+    def cached_answer(self, part: Evidence, arguments: object, compute: Callable[[], _Answer]) -> _Answer:
+        """Return `compute()`, which may read only this part of the evidence and these arguments. The last result is reused.
+
+        It is dropped with the list. Never modify it.
+        """
+        key = (replace(part, grouped=None), arguments)  # a reference to the list would keep it until a full garbage collection
+        last = self._last_answer
+        answer: _Answer = last[1] if last is not None and last[0] == key else compute()
+        self._last_answer = (key, answer)
+        return answer
 
     @cached_property
     def problems(self) -> list[Problem]:
         """All problems, the worst first."""
         return self._described(self._groups)
 
-    @cached_property
+    @property
     def resources(self) -> list[Finding]:
         """The result of `resource_findings`. In a large outage, computing it twice would add a quarter to the cost of the status."""
-        return list(resource_findings(self._evidence))
+        return self._evidence.resources
 
     def find(self, problem_id: str) -> Problem | None:
         """Return the problem with this ID."""
-        return next((Problem(group, self._evidence) for group in self._groups if group.id == problem_id), None)
+        return next((problem for problem in self._problem_of.values() if problem.id == problem_id), None)
 
     def select(self, findings: Iterable[Finding], causes: Iterable[Outage] = ()) -> list[Problem]:
         """Return the problems reduced to these findings, and to these causes, which need not have any of the findings.
@@ -61,7 +75,7 @@ class ProblemList:
 
     def of_part(self, part: Evidence) -> list[Problem]:
         """Return the problems of narrowed evidence. Their words, harm and severity are those within that part."""
-        findings = [*part.own, *general_findings(part), *host_findings(part), *resource_findings(part)]
+        findings = [*part.own, *general_findings(part), *host_findings(part), *part.resources]
         findings += list(unknown_reasons(part.rows, part.reporters, findings))
         ids = {name for kind in RESOURCE_KINDS for name in part.rows[kind]}.union(*(error.ids for error in part.san_errors))
         nodes = part.reporters.keys()
@@ -102,6 +116,8 @@ class ProblemList:
                 (parts[member.group].leads if member.is_lead else parts[member.group].symptoms).append(listed)
             unlisted += missing
         groups = [_with_leads(part, whole) for whole, part in parts.items()]
+        if not unlisted:
+            return groups
         further = attribute([item._replace(cause="") for item in unlisted if item.nodes], [item for item in unlisted if not item.nodes])
         return [*groups, *further]
 
@@ -154,7 +170,10 @@ class ProblemList:
         active_codes = {item.code for item in (*general, *located)}
         general += [item for item in evidence.recent if item.code not in active_codes]
         located += list(unknown_reasons(evidence.rows, evidence.reporters, [*general, *located]))
-        return attribute(located, general, evidence.outages, evidence.storages_on, self._findings_of, evidence.last_leads, evidence.rows)
+        groups = attribute(located, general, evidence.outages, evidence.storages_on, self._findings_of, evidence.last_leads, evidence.rows)
+        # Groups are compared by identity. If two threads have built them, both must continue with the same ones.
+        first: list[Group] = vars(self).setdefault("_groups", groups)
+        return first
 
     def _findings_of(self, wwid: str) -> Sequence[Finding]:
         row = self._evidence.luns.by_wwid.get(wwid)
@@ -198,7 +217,8 @@ class ProblemList:
         return self._evidence.label_paths(str(paths)) if paths else item.ungrouped_message or item.message
 
     def _described(self, groups: Iterable[Group], selected: Rows | None = None) -> list[Problem]:
-        return sorted((Problem(group, self._evidence, selected) for group in groups), key=attrgetter("urgency"))
+        problems = [Problem(group, self._evidence, selected) for group in groups]
+        return sorted(problems, key=attrgetter("urgency")) if len(problems) > 1 else problems
 
 
 def _with_leads(part: Group, whole: Group) -> Group:

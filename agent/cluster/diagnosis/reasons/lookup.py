@@ -38,6 +38,9 @@ class Reasons:
                 link = Link(node, entry.host_port, entry.array_port)
                 self._entries.setdefault(link, []).append(replace(entry, devices=entry.devices[:MAX_LISTED_LUNS]))
 
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Reasons) and vars(self) == vars(other)
+
     def __bool__(self) -> bool:
         return bool(self._entries)
 

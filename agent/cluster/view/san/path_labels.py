@@ -1,7 +1,7 @@
 """The labels of paths, from the names that admins gave to their ports. No snapshot of the SAN is built for them."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from functools import partial
+from functools import lru_cache, partial
 from typing import Protocol
 
 from agent.cluster.diagnosis.path_text import Labeller, label_key, label_paths, label_ports
@@ -27,8 +27,13 @@ class LabelInputs(ReportedCells, Protocol):
 
 def path_labeller(view: LabelInputs) -> Labeller:
     """Return the labeller for the current names. It does not touch the view, so a worker thread may call it."""
-    names = _port_names(view)
-    return partial(label_paths, partial(_label, names)) if names else str
+    return _labeller(tuple(_port_names(view).items()))
+
+
+@lru_cache(maxsize=1)
+def _labeller(names: tuple[tuple[str, str], ...]) -> Labeller:
+    """Return the same object for the same names, so that evidence which contains it can be compared."""
+    return partial(label_paths, partial(_label, dict(names))) if names else str
 
 
 def port_labeller(view: LabelInputs) -> Labeller:
