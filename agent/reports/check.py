@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from agent.cluster.diagnosis.cluster import Evidence
-from agent.cluster.diagnosis.nagios import PluginResult, PluginStatus, check_cluster, check_lun_health
+from agent.cluster.diagnosis.nagios import PluginResult, PluginStatus, check_cluster, check_lun_health, check_luns
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_disks, scope_to_node, scope_to_nodes, scope_to_resources
 from agent.cluster.diagnosis.silence_text import describe_acceptances, name_windows
@@ -74,9 +74,8 @@ async def _check(node: Node, part: Evidence, *, lun: str | None, on: str | None,
     notes = _silence_notes(node.view, whole_cluster=(lun, on, storage) == (None, None, None))
     without_map = _used_without_map(node.view, part, only_rows=(lun, storage) != (None, None))
 
-    def result_json(row: Row | None, scope: Evidence) -> CheckResultJson:
+    def result_json(result: PluginResult) -> CheckResultJson:
         note = f"skipped because of maintenance: {', '.join(in_maintenance)}"
-        result = check_cluster(scope, without_map) if row is None else check_lun_health(row, scope, without_map)
         if result.status is PluginStatus.CRITICAL:  # the error may be on a node in maintenance
             note = f"other problems {note}"
         elif in_maintenance and on is not None:
@@ -84,11 +83,12 @@ async def _check(node: Node, part: Evidence, *, lun: str | None, on: str | None,
         return _result_json(result._replace(summary=f"{result.summary}; {note}") if in_maintenance else result)
 
     def document() -> CheckJson:
-        overall = result_json(None, part) if lun is None else result_json(*next(evidence_per_lun(part), (None, part)))
+        of_lun = next(evidence_per_lun(part), None) if lun is not None else None
+        overall = result_json(check_cluster(part, without_map) if of_lun is None else check_lun_health(*of_lun, without_map))
         overall["summary"] = "; ".join([overall["summary"], *notes])
         if not per_lun:
             return _check_json(overall, None)
-        return _check_json(overall, [{"id": row.id, **result_json(row, scope)} for row, scope in evidence_per_lun(part)])
+        return _check_json(overall, [{"id": name, **result_json(result)} for name, result in check_luns(part, without_map)])
 
     return await run_query(document)
 

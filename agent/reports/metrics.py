@@ -4,14 +4,10 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 
-from prometheus_client import CollectorRegistry, generate_latest
-from prometheus_client.core import GaugeMetricFamily
-from prometheus_client.registry import Collector
-
 from agent import __version__
 from agent.cluster.diagnosis.cluster import Evidence
-from agent.cluster.diagnosis.nagios import PluginStatus, diagnose_current, lun_status, plugin_status
-from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_node
+from agent.cluster.diagnosis.nagios import PluginStatus, diagnose_current, graded_luns, lun_status, plugin_status
+from agent.cluster.diagnosis.scope import scope_to_node
 from agent.cluster.problems.causes import PortCounts, port_counts
 from agent.cluster.problems.collector import stale_view_reason
 from agent.features.audit.acceptances.covers import Place
@@ -19,6 +15,7 @@ from agent.features.audit.checks.core.results import Outcome
 from agent.features.audit.report.cluster import run_audit
 from agent.node import Node
 from agent.reports.check import scope_to_storage
+from agent.reports.gauges import Gauges, encode_labels
 from agent.reports.problem_metrics import PROBLEM_METRICS, problem_samples
 from agent.reports.status import node_json
 from agent.reports.storages import storages_json
@@ -26,6 +23,7 @@ from agent.responses.status import NodeJson
 from agent.responses.storages import StorageJson
 from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import MapCell, split_cell
 from apply.config.model import Model
 from apply.health.observation import PathKey
 from apply.health.sick.monitor import PathIo
@@ -90,29 +88,32 @@ METRICS = {
 """The help text of every gauge, by its name without the `pathmesh_` prefix."""
 
 
-class _Scrape(Collector):
+class _Scrape:
     """The samples of one scrape. If the node's view is `stale`, every status is reported as unknown."""
 
     def __init__(self, cluster: str, node: str, *, stale: bool) -> None:
         self.node, self.stale = node, stale
         self._labels = {"cluster": cluster, "node": node}
-        self._families = {name: GaugeMetricFamily(f"pathmesh_{name}", text) for name, text in METRICS.items()}
+        self.gauges = Gauges("pathmesh_", METRICS)
 
     def add(self, name: str, value: float | None, /, **labels: str) -> None:
-        if value is not None:
-            family = self._families[name]
-            family.add_sample(family.name, self._labels | labels, value)
+        self.add_all({name: value}, labels)
+
+    def add_all(self, values: Mapping[str, float | None], labels: Mapping[str, str]) -> None:
+        encoded = encode_labels({**self._labels, **labels})
+        for name, value in values.items():
+            self.gauges.add(name, value, encoded)
+
+    def shown(self, status: PluginStatus) -> PluginStatus:
+        return PluginStatus.UNKNOWN if self.stale else status
 
     def add_status(self, name: str, status: PluginStatus, /, **labels: str) -> None:
-        self.add(name, PluginStatus.UNKNOWN if self.stale else status, **labels)
+        self.add(name, self.shown(status), **labels)
 
     def add_findings(self, name: str, findings: Iterable[Finding]) -> None:
         counts = Counter((item.code, item.severity.value, item.about.value) for item in findings)
         for (code, severity, subject), count in counts.items():
             self.add(name, count, code=code, severity=severity, about=subject)
-
-    def collect(self) -> list[GaugeMetricFamily]:
-        return [family for family in self._families.values() if family.samples]
 
 
 async def metrics_text(node: Node) -> bytes:
@@ -149,9 +150,7 @@ def _render(
     _add_cluster_samples(scrape, whole)
     for sample in problem_samples(whole):
         scrape.add(sample.name, sample.value, **sample.labels)
-    registry = CollectorRegistry()
-    registry.register(scrape)
-    return generate_latest(registry)
+    return scrape.gauges.encode()
 
 
 def _add_lun_samples(
@@ -160,28 +159,35 @@ def _add_lun_samples(
     """Add the samples of this node's LUNs and subsystems. Return the status of each LUN, unless the alert of a cause stands in for it."""
     shown = {}
     unexplained = whole.outages.without_symptoms(own.rows)[MULTIPATH_MAP]
-    for row, part in evidence_per_lun(own):
+    for row, part, grade in graded_luns(own):
         effective = whole.rows[row.kind][row.id].nodes[scrape.node]
-        detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
+        cell = split_cell(effective.cell) if effective.cell is not None else None
+        detail = cell.situation.detail if cell is not None else MapDetail()
         kind, labels = "subsystem", {"nqn": row.id}
-        status = lun_status(row, part)
+        values: dict[str, float | None] = {}
+        status = lun_status(row, part, grade)
         if not part.reporters and status is not PluginStatus.CRITICAL:  # no reporters: this node is in maintenance
             status = PluginStatus.OK
         if row.kind == MULTIPATH_MAP:
             lun = model.luns.get(row.id)
-            kind, labels = "lun", {"wwid": row.id, "alias": (lun.alias if lun else detail.alias) or row.id}
-            scrape.add("lun_size_bytes", detail.size_bytes, **labels)
+            alias = lun.alias if lun else cell and cell.inventory.alias
+            kind, labels = "lun", {"wwid": row.id, "alias": alias or row.id}
+            values["lun_size_bytes"] = cell.inventory.size_bytes if cell is not None else None
             if effective.state not in (CellState.UNKNOWN, CellState.PENDING):
-                _add_io_samples(scrape, detail, figures, labels)
+                values["lun_paths_slow"] = len(detail.slow_paths or ())
+                values["lun_paths_erring"] = len(detail.erring_paths or ())
+                if cell is not None and figures:
+                    _add_io_samples(scrape, cell, figures, labels)
             is_explained = False
             if unexplained[row.id] is not row:
                 is_explained = all(item.severity is Severity.INFO for item in unexplained[row.id].findings)
-                scrape.add("lun_explained", is_explained, **labels)
+                values["lun_explained"] = is_explained
             if status is PluginStatus.CRITICAL or not is_explained:
                 shown[row.id] = status
-        scrape.add_status(f"{kind}_status", status, **labels)
+        values[f"{kind}_status"] = scrape.shown(status)
         for name, count in _path_samples(effective, detail).items():
-            scrape.add(f"{kind}_paths_{name}", count, **labels)
+            values[f"{kind}_paths_{name}"] = count
+        scrape.add_all(values, labels)
     return shown
 
 
@@ -232,13 +238,11 @@ def _path_samples(cell: EffectiveCell, detail: MapDetail) -> dict[str, int | Non
     return {"usable": usable, "expected": paths["expected"], "failed": paths["failed"], "missing": len(detail.missing_paths)}
 
 
-def _add_io_samples(scrape: _Scrape, detail: MapDetail, figures: Mapping[PathKey, PathIo], labels: Mapping[str, str]) -> None:
-    scrape.add("lun_paths_slow", len(detail.slow_paths or ()), **labels)
-    scrape.add("lun_paths_erring", len(detail.erring_paths or ()), **labels)
-    for path in detail.path_list:
-        if (io := figures.get((labels["wwid"], path.id))) is not None:
-            for name, value in io._asdict().items():
-                scrape.add(f"path_{name}", value, **labels, path=path.id)
+def _add_io_samples(scrape: _Scrape, cell: MapCell, figures: Mapping[PathKey, PathIo], labels: Mapping[str, str]) -> None:
+    for path in cell.situation.detail.path_list:
+        identity = cell.real_path(path.id)
+        if (io := figures.get((cell.id, identity))) is not None:
+            scrape.add_all({f"path_{name}": value for name, value in io._asdict().items()}, {**labels, "path": identity})
 
 
 def _add_storage_samples(scrape: _Scrape, own: Evidence, storage: StorageJson) -> None:

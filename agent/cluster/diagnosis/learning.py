@@ -1,10 +1,9 @@
 """The LUNs whose expected paths have not been learned yet, in both modes. This module does no I/O."""
 
 from collections.abc import Collection, Iterable
-from functools import cache
 
 from agent.cluster.diagnosis.redundancy import is_learning
-from agent.cluster.diagnosis.rows.layouts import Layout, layout_of
+from agent.cluster.diagnosis.rows.layouts import layout_of
 from apply.cells.situations import split_cell
 from store.health.matrix import CellState, EffectiveCell, Row
 
@@ -20,8 +19,9 @@ def luns_being_learned(rows: Iterable[Row], nodes: Collection[str], learning_nod
         detail = split_cell(effective.cell).situation.detail
         return not detail.allowed and detail.paths["expected"] is None
 
-    @cache
-    def has_unlearned(layout: Layout) -> bool:
-        return any(is_unlearned(node, effective) for node, effective in layout.cells.items() if node in nodes)
-
-    return [row.id for row in rows if has_unlearned(layout_of(row))]
+    layouts = [(row.id, layout_of(row)) for row in rows]
+    unlearned = set()
+    for layout in {layout for _, layout in layouts}:
+        if any(is_unlearned(node, effective) for node, effective in layout.cells.items() if node in nodes):
+            unlearned.add(layout)
+    return [wwid for wwid, layout in layouts if layout in unlearned]

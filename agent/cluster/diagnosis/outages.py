@@ -1,7 +1,7 @@
 """Outages: the causes in the SAN, with the findings that each cause or a part in maintenance explains. This module does no I/O."""
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import groupby
@@ -116,6 +116,11 @@ class Outage(NamedTuple):
         """The sentences that describe the outage."""
         return f"{self.message} {SharedText.PLANNED}" if self.planned else self.message
 
+    @property
+    def severity(self) -> Severity:
+        """The severity of the cause alone."""
+        return Severity.INFO if self.planned else Severity.WARNING
+
     def for_reason(self, reason: str) -> "Outage":
         """Return the outage in words that agree with a next step that has this reason. No finding and no ID depends on a reason."""
         if reason == Reason.LEFT_FABRIC and self.array_side_opening:
@@ -140,8 +145,7 @@ class Outage(NamedTuple):
 
     def finding(self) -> Finding:
         """Return the finding that names the cause."""
-        severity = Severity.INFO if self.planned else Severity.WARNING
-        result = finding(COMMON_CAUSE, self.headline, self._hint(), severity, about=Subject.LUN, ids=self.luns, nodes=self.nodes)
+        result = finding(COMMON_CAUSE, self.headline, self._hint(), self.severity, about=Subject.LUN, ids=self.luns, nodes=self.nodes)
         return result._replace(cause=self.id)
 
     def _hint(self) -> Hint:
@@ -226,6 +230,15 @@ class Outages:
         explanation = self.explained.get(node, {}).get(problem.ids[0])
         return explanation if explanation is not None and problem.code in explanation.codes else None
 
+    def standing_of(self, name: str, nodes: Iterable[str]) -> Hashable:
+        """Return a key for all that decides how the findings of a resource on these nodes are explained and split."""
+        standing = []
+        for node in nodes:
+            why = self.explained.get(node, {}).get(name)
+            explanation = why and (tuple(why.causes.values()), why.planned, why.codes)
+            standing.append((explanation, name in self.on_working_links.get(node, ()), name in self.behind_failed_parts.get(node, ())))
+        return tuple(standing)
+
     def with_causes(self, problem: Finding) -> Iterator[Finding]:
         """Yield an ungrouped finding, split by the outage that explains it on each node."""
         is_explainable = problem.code in EXPLAINABLE_CODES and problem.severity is Severity.WARNING
@@ -237,15 +250,17 @@ class Outages:
             why = self.explained.get(node, {}).get(name)
             nodes_by_cause[next(iter(why.causes.values()), "") if why and code in why.codes else ""].append(node)
         for cause, nodes in nodes_by_cause.items():
-            yield from self.with_hints(problem._replace(cause=cause, nodes=tuple(nodes)))
+            if cause:
+                yield problem._replace(cause=cause, nodes=tuple(nodes), advice=_hint_behind_part(problem))
+            else:
+                yield from self.with_hints(problem._replace(cause="", nodes=tuple(nodes)))
 
     def with_hints(self, problem: Finding) -> Iterator[Finding]:
         """Yield an ungrouped finding, split by node so that no hint lists parts that are known to work. A special hint is kept."""
-        lists_every_part = problem.code in ON_WORKING_LINKS and problem.has_default_advice
-        if not lists_every_part or not problem.nodes:
+        if not _lists_every_part(problem) or not problem.nodes:
             yield problem
             return
-        part_hint = BEHIND_FAILED_PART.get(problem.code, problem.advice)
+        part_hint = _hint_behind_part(problem)
         if problem.cause:
             yield problem._replace(advice=part_hint)
             return
@@ -265,7 +280,8 @@ class Outages:
         for outage in self.all_causes:
             if outage.planned or nodes.isdisjoint(outage.nodes):
                 continue
-            resources = (outage.luns, outage.subsystems, *self.locations.get(outage.id, {}).values())
+            # The sets come first, because the tuple is searched item by item.
+            resources = (*self.locations.get(outage.id, {}).values(), outage.subsystems, outage.luns)
             if not all(map(ids.isdisjoint, resources)):
                 yield outage
 
@@ -301,6 +317,14 @@ class Outages:
 NO_OUTAGES = Outages()
 
 
+def _lists_every_part(problem: Finding) -> bool:
+    return problem.code in ON_WORKING_LINKS and problem.has_default_advice
+
+
+def _hint_behind_part(problem: Finding) -> Hint:
+    return BEHIND_FAILED_PART.get(problem.code, problem.advice) if _lists_every_part(problem) else problem.advice
+
+
 def _cleared_state(row: Row, counted: Collection[str]) -> RollUp:
     """Return the state that the degraded cells of a row have outranked."""
     states = {cell.state for node, cell in row.nodes.items() if node in counted and cell.cell is not None}
@@ -308,12 +332,16 @@ def _cleared_state(row: Row, counted: Collection[str]) -> RollUp:
 
 
 def cause_finding(outage: Outage, findings: Iterable[Finding]) -> Finding:
-    """Return the finding that names a cause. It is only information if it names LUNs that have no problem, such as unused ones."""
-    result = outage.finding()
+    """Return the finding that names a cause, with the `cause_severity`."""
+    return outage.finding()._replace(severity=cause_severity(outage, findings))
+
+
+def cause_severity(outage: Outage, findings: Iterable[Finding]) -> Severity:
+    """Return the severity of a cause. It is only information if it names LUNs that have no problem, such as unused ones."""
     if outage.parts:
-        return result
+        return outage.severity
     troubled = {name for problem in findings if problem.severity is not Severity.INFO for name in problem.ids}
-    return result._replace(severity=Severity.INFO) if troubled.isdisjoint((*outage.luns, *outage.subsystems)) else result
+    return Severity.INFO if troubled.isdisjoint((*outage.luns, *outage.subsystems)) else outage.severity
 
 
 def with_cause_findings(findings: Iterable[Finding], outages: Iterable[Outage]) -> list[Finding]:

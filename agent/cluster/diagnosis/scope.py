@@ -4,8 +4,10 @@ from collections.abc import Collection, Iterator, Mapping, Set
 from dataclasses import replace
 
 from agent.cluster.diagnosis.cluster import Evidence
+from agent.cluster.diagnosis.grouping import case_of
 from agent.cluster.diagnosis.redundancy import KINDS_WITH_PATHS, with_rank
 from agent.cluster.diagnosis.san_errors import errors_of
+from apply.cells.situations import split_cell
 from store.codes.finding import Finding
 from store.codes.table import FORBIDS_REASSURANCE, RISKS_DATA, needs_action
 from store.document import STORAGE_PREFIX, WWID_PREFIX
@@ -152,8 +154,24 @@ def evidence_per_lun(evidence: Evidence) -> Iterator[tuple[Row, Evidence]]:
     """Yield the row of each LUN and NVMe subsystem with the evidence that concerns it."""
     problems = group_by(evidence.problems, lambda problem: problem.key)
     conflicts = set(evidence.conflicts)
+    without_sections = replace(evidence, problems=(), conflicts=())
     for kind in KINDS_WITH_PATHS:
         for name, row in evidence.rows[kind].items():
             key = WWID_PREFIX + name
-            narrowed = replace(evidence, problems=problems.get(key, ()), conflicts=[key] if key in conflicts else ())
+            narrowed = without_sections
+            if key in problems or key in conflicts:
+                narrowed = replace(evidence, problems=problems.get(key, ()), conflicts=[key] if key in conflicts else ())
             yield row, scope_to_resources(narrowed, {kind: (name,)})
+
+
+def likeness(row: Row, part: Evidence) -> tuple[object, ...]:
+    """Return a key that is equal for two results of one `evidence_per_lun` only if their diagnoses differ in nothing but names."""
+    has_more_than_its_row = part.problems or part.conflicts or part.direct or part.contributed or part.san_errors or part.hidden_errors
+    if has_more_than_its_row or row.kind != MULTIPATH_MAP or any(item.ids != (row.id,) for item in row.findings):
+        return row.kind, row.id
+    cells = tuple(
+        (node, effective.state, effective.reasons, effective.cell and split_cell(effective.cell).situation)
+        for node, effective in row.nodes.items()
+    )
+    findings = tuple((case_of(item), item.nodes, item.cause, part.outages.standing_of(row.id, item.nodes)) for item in row.findings)
+    return row.state, cells, findings

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from agent.cluster.diagnosis.grouped.listing import with_problem_list
 from agent.cluster.diagnosis.nagios import PluginStatus
 from store.codes.entry import Severity
 from store.health.matrix import CellState
@@ -35,7 +36,7 @@ def ids_of_this_node(snapshot: Any) -> Any:
     def mutant(problems: Any, **options: Any) -> Any:
         evidence = snapshot(problems, **options)
         for group in evidence.grouped._groups if problems.view.own_name == "n3" else ():
-            group.id = group.id[::-1]
+            group.id = "".join(sorted(group.id))  # a list is reused, so a second pass must not undo this
         return evidence
 
     return mutant
@@ -57,7 +58,7 @@ MUTATIONS: list[tuple[str, Mutation, scenarios.Scenario, str]] = [
     ("reports.guests.report.GuestReport._state", returning(lambda _: CellState.HEALTHY), FACTS, "guest show disagrees.*healthy"),
     ("reports.own_node.doctor.diagnose_cluster", OTHER_DIAGNOSIS, PATH, "doctor disagrees"),
     ("reports.check.check_cluster", returning(critical), PATH, "check disagrees"),
-    ("reports.check.check_lun_health", returning(critical), PATH, "check --lun disagrees"),
+    ("cluster.diagnosis.nagios.check_lun_health", returning(critical), PATH, "check --lun disagrees"),
     ("reports.check.scope_to_node", lambda _: lambda evidence, _node: evidence, ELSEWHERE, "check --node disagrees"),
     ("reports.metrics._Scrape.add_findings", lambda _: lambda *_: None, PATH, "metrics disagrees"),
     ("reports.headlines.MAX_ERRORS", lambda _: 0, FACTS, "the page disagrees"),
@@ -133,6 +134,7 @@ def test_an_unknown_state_without_a_reason_is_found(monkeypatch: pytest.MonkeyPa
         PATH(steps)
         passed.append(steps)
         monkeypatch.setattr(f"agent.{GROUPED}.listing.unknown_reasons", lambda *_: [])
+        monkeypatch.setattr("agent.cluster.problems.list_cache.ProblemListCache.with_list", lambda _, evidence: with_problem_list(evidence))
         PATH(steps)
 
     monkeypatch.setattr(SimulatedHost, "with_guests_and_facts", returning(pending)(SimulatedHost.with_guests_and_facts))

@@ -11,7 +11,7 @@ from agent.cluster.diagnosis.grouped.group import NO_ACCESS, lead_order
 from agent.cluster.diagnosis.grouped.message import problem_message
 from agent.cluster.diagnosis.grouped.reason_choice import choose_step, planned_step, without_guesses
 from agent.cluster.diagnosis.nvme_standby import standby_candidates
-from agent.cluster.diagnosis.outages import Outage, bring_back, cause_finding
+from agent.cluster.diagnosis.outages import Outage, bring_back, cause_severity
 from agent.cluster.diagnosis.rank import RANK_OK
 from agent.cluster.diagnosis.reached_luns import without_removal
 from agent.cluster.diagnosis.reasons.steps import ReasonStep
@@ -45,7 +45,7 @@ class Problem(ProblemExtent):
         """The worst severity of the findings. Only a maintenance, which never explains an error, makes a warning informational."""
         severities = {item.severity for item in self.findings}
         if self.outage is not None:
-            severities.add(cause_finding(self.outage, self.findings).severity)
+            severities.add(cause_severity(self.outage, self.findings))
         worst = min(severities, key=SEVERITY_RANK.__getitem__)
         return Severity.INFO if self.group.planned and worst is Severity.WARNING else worst
 

@@ -5,14 +5,19 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from agent.cluster.diagnosis.nagios import PluginStatus, check_cluster, check_lun_health, diagnose_current
+from agent.cluster.diagnosis.nagios import PluginStatus, check_cluster, check_lun_health, diagnose_current, grade_of, graded_luns
+from agent.cluster.diagnosis.outages import Explanation, Outages
+from agent.cluster.diagnosis.san_errors import SanError
 from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_node
+from apply.cells.direct_disks import DirectDisk
 from apply.cells.multipath_map import no_paths
 from scripts.reference.situations import LUN, SITUATIONS, Situation, lun_cell
-from store.codes.finding import finding
+from store.codes.finding import finding, finding_at
+from store.codes.maps import ALL_PATHS_FAILED, PATH_FAILED
 from store.codes.node_lifecycle import DATABASE_LOST
+from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Freshness
-from tests.agent.cluster.diagnosis.findings import degraded_lun, evidence
+from tests.agent.cluster.diagnosis.findings import degraded_lun, evidence, of_lun
 
 STATUSES = {
     **dict.fromkeys(SITUATIONS, PluginStatus.CRITICAL),
@@ -114,3 +119,34 @@ def test_failed_and_lost_paths_are_told_apart() -> None:
 def test_a_condition_of_every_node_says_so() -> None:
     summary = check_cluster(replace(evidence(degraded_lun("a", 1, 1)), node_count=2)).summary
     assert summary.startswith("a on n1, n2: a path has failed. One path left (1 of 8)") and summary.endswith("left: a on all 2 nodes")
+
+
+PLANNED = Explanation({}, True, frozenset({PATH_FAILED}))
+
+
+@pytest.mark.parametrize(
+    "difference",
+    [
+        {"conflicts": ["wwid/b"]},
+        {"problems": [finding_at("bad-value", "wwid/b", "invalid")]},
+        {"direct": {("b", "n1"): [DirectDisk("b", dev="sdb")]}},
+        {"contributed": [of_lun(ALL_PATHS_FAILED, "b")]},
+        {"san_errors": [SanError(of_lun(ALL_PATHS_FAILED), "n1", frozenset("b"))]},
+        {"hidden_errors": {"n1": {"b"}}},
+        {"outages": Outages(explained={"n1": {"b": PLANNED}, "n2": {"b": PLANNED}}, maintenance=["CT0"])},
+        {"outages": Outages(on_working_links={"n1": {"b"}})},
+        {"outages": Outages(behind_failed_parts={"n1": {"b"}})},
+    ],
+)
+def test_a_lun_with_further_evidence_has_a_grade_of_its_own(difference: dict[str, object]) -> None:
+    whole = replace(evidence(*(degraded_lun(name, 3, 3) for name in "abc")), **difference)
+    (_, _, first), (_, part, other), (_, _, last) = graded_luns(whole)
+    assert first is last and other is not first and other == grade_of(part)
+
+
+def test_luns_share_no_grade_if_their_paths_or_findings_differ() -> None:
+    whole = evidence(degraded_lun("a", 3, 3), degraded_lun("b", 3, 2), degraded_lun("c", 3, 3))
+    rows = dict(whole.rows[MULTIPATH_MAP])
+    rows["c"] = msgspec.structs.replace(rows["c"], findings=(*rows["c"].findings, of_lun(ALL_PATHS_FAILED, "c")))
+    grades = [grade for _, _, grade in graded_luns(replace(whole, rows={**whole.rows, MULTIPATH_MAP: rows}))]
+    assert [(grade.status.name, grade.values["paths_min"]) for grade in grades] == [("WARNING", 3), ("WARNING", 2), ("CRITICAL", 3)]
