@@ -16,7 +16,7 @@ from agent.responses.storages import (
     VolumesJson,
     VolumeUseJson,
 )
-from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import split_cell
 from apply.cells.storage import PROXMOX_PREFIX, SessionsDetail, StorageDetail, VolumeGroupDetail, VolumeGroupMeasures
 from apply.config.model import Storage
 from apply.options.wwid import device_path
@@ -212,8 +212,8 @@ def _usage_by_node(row: Row | None, nodes: frozenset[str]) -> tuple[dict[str, Vo
     for name, effective in sorted(row.nodes.items()) if row is not None else ():
         if name not in nodes or effective.cell is None or effective.cell.state == CellState.MISSING:
             continue
-        detail = effective.cell.read(MapDetail)
-        if effective.state in _MAP_PRESENT_STATES or (effective.state is CellState.PENDING and detail.path_list):
-            usage[name] = {"state": effective.state.value, "used_by": detail.used_by or []}
-            sizes[name] = detail.size_bytes or None
+        cell = split_cell(effective.cell)
+        if effective.state in _MAP_PRESENT_STATES or (effective.state is CellState.PENDING and cell.situation.detail.path_list):
+            usage[name] = {"state": effective.state.value, "used_by": list(cell.inventory.uses())}
+            sizes[name] = cell.inventory.size_bytes or None
     return usage, sizes

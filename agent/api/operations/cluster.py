@@ -1,11 +1,13 @@
 """API operations for the cluster status, nodes, apply, and the liveness and readiness probes."""
 
+from collections.abc import Iterator, Mapping
+from itertools import starmap
 from typing import Any
 
 import msgspec
 from starlette.requests import Request
 
-from agent.api.requests import JsonResponse, body_as, etag_header, json_response, query_flag, query_int, untyped_response
+from agent.api.requests import JsonResponse, body_as, etag_header, json_response, query_flag, query_int
 from agent.api.routes import WRITE, Operation, ParameterKind, QueryParam
 from agent.api.startup_gate import is_caught_up
 from agent.cluster.diagnosis.cluster import resource_findings, rowless_findings
@@ -16,6 +18,7 @@ from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.matrix.cell_json import cell_json, map_json
 from agent.cluster.view.queries.host_facts import parse_tools_version, reported_backports
 from agent.cluster.view.san.path_labels import path_labels, sample_cells
+from agent.cluster.view.single_flight import join_json_array
 from agent.node import Node
 from agent.reports.status import grouped_status_body, node_apply_json, node_json, status_body
 from agent.responses.cells import MapListJson
@@ -23,11 +26,13 @@ from agent.responses.history import TraceJson
 from agent.responses.host import ApplyResultJson, ApplyStateJson, OwnRenderJson, PeerRenderJson
 from agent.responses.service import AliveJson, ReadyJson
 from agent.responses.status import GroupedStatusJson, NodeJson, NodesJson, StatusJson
-from apply.cells.multipath_map import MapDetail
+from apply.cells.situations import split_cell
 from apply.files.render import render_drop_ins
+from apply.health.observation import PathKey
+from apply.health.sick.monitor import PathIo
 from store.codes.cluster import JOINING, LEFT, NAME_TAKEN
 from store.errors import UnavailableError, UsageError
-from store.health.cells import MULTIPATH_MAP, STORAGE
+from store.health.cells import MULTIPATH_MAP, STORAGE, CellView
 from store.health.matrix import EffectiveCell, Freshness, effective_cell
 from store.threads import run_query
 
@@ -69,46 +74,61 @@ async def get_node(node: Node, request: Request) -> JsonResponse[NodeJson]:
 
 
 async def get_node_maps(node: Node, request: Request) -> JsonResponse[MapListJson]:
+    await node.view.prepare_diagnosis()
     name = _require_node(node.view, request.path_params["name"])
-    document = maps_document(node, name, priorities=query_flag(request, "priorities"))
-    return untyped_response(document | {"path_labels": path_labels(node.view, sample_cells(node.view, [name]))})
+    head = msgspec.json.encode(_reporter_json(node.view, name))[:-1] + b',"maps":['
+    tail = b'],"path_labels":' + msgspec.json.encode(path_labels(node.view, sample_cells(node.view, [name]))) + b"}"
+    entries = map_entries(node, name, priorities=query_flag(request, "priorities"))
+    return JsonResponse(await join_json_array(head, map(msgspec.json.encode, entries), tail))
 
 
-def maps_document(node: Node, name: str, *, priorities: bool = False) -> dict[str, Any]:
-    """Return a node's maps as the matrix shows them. Those of an unreachable node are unknown, and include the last report."""
+def maps_document(node: Node, name: str) -> dict[str, Any]:
+    """Return a node's `map_entries` with the state of its report."""
+    return {**_reporter_json(node.view, name), "maps": list(map_entries(node, name))}
+
+
+def _reporter_json(view: ClusterView, name: str) -> dict[str, Any]:
+    return {"node": name, "reporter": view.freshness_by_node()[name].value, "age_seconds": view.age_seconds(name)}
+
+
+def map_entries(node: Node, name: str, *, priorities: bool = False) -> Iterator[dict[str, Any]]:
+    """Return a node's maps as the matrix shows them. Those of an unreachable node are unknown, and include the last report.
+
+    The entries are built on demand, and describe the moment of this call.
+    """
     view = node.view
     freshness = view.freshness_by_node()[name]
+    figures = node.host.path_io() if name == node.identity.name else {}  # the figures of other nodes are not replicated
     maps = []
     for wwid, row in view.matrix.rows(MULTIPATH_MAP).items():
         diagnosed = row.nodes.get(name)
         if diagnosed is not None and diagnosed.cell is not None:
-            cell = diagnosed.cell.decoded()
-            outdated = effective_cell(cell, freshness, expected=False, settled=True) if freshness is not Freshness.FRESH else None
-            effective = outdated or EffectiveCell(diagnosed.state, diagnosed.reasons, cell)
-            detail = cell.read(MapDetail)
-            maps.append(
-                {
-                    "wwid": wwid,
-                    "alias": detail.alias or None,
-                    "vendor": detail.vendor or None,
-                    "product": detail.product or None,
-                    "size_bytes": detail.size_bytes or None,
-                    **cell_json(effective, view.seq(name, MULTIPATH_MAP, wwid)),
-                    **map_json(cell, priorities=priorities),
-                }
-            )
-    if name == node.identity.name:
-        _add_path_io(maps, node)
-    return {"node": name, "reporter": freshness.value, "age_seconds": view.age_seconds(name), "maps": maps}
+            maps.append((diagnosed, diagnosed.cell, view.seq(name, MULTIPATH_MAP, wwid)))
+
+    def entry(diagnosed: EffectiveCell, reported: CellView, seq: int) -> dict[str, Any]:
+        cell = reported.decoded()
+        inventory = split_cell(reported).inventory
+        outdated = effective_cell(reported, freshness, expected=False, settled=True) if freshness is not Freshness.FRESH else None
+        document = {
+            "wwid": cell.id,
+            "alias": inventory.alias or None,
+            "vendor": inventory.vendor or None,
+            "product": inventory.product or None,
+            "size_bytes": inventory.size_bytes or None,
+            **cell_json(outdated or diagnosed, seq),
+            **map_json(cell, priorities=priorities),
+        }
+        if figures:
+            _add_path_io(document, figures)
+        return document
+
+    return starmap(entry, maps)
 
 
-def _add_path_io(maps: list[dict[str, Any]], node: Node) -> None:
-    """Add the I/O figures to this node's own paths. The figures of other nodes are not replicated."""
-    figures = node.host.path_io()
-    for entry in maps if figures else ():
-        for path in (path for group in entry["path_groups"] for path in group["paths"]):
-            if (io := figures.get((entry["wwid"], path.get("id")))) is not None:
-                path["io"] = io._asdict()
+def _add_path_io(entry: dict[str, Any], figures: Mapping[PathKey, PathIo]) -> None:
+    for path in (path for group in entry["path_groups"] for path in group["paths"]):
+        if (io := figures.get((entry["wwid"], path.get("id")))) is not None:
+            path["io"] = io._asdict()
 
 
 def _require_node(view: ClusterView, name: str) -> str:
