@@ -1,6 +1,6 @@
 """Formatting of timestamps for JSON responses and messages."""
 
-import time
+from datetime import UTC, datetime
 from functools import lru_cache
 from math import isfinite
 
@@ -12,4 +12,4 @@ _LAST_SECOND = 253_402_300_799
 def format_timestamp(seconds: float) -> str:
     """Format a Unix time as RFC 3339 in UTC, to the second. Out-of-range values from a peer's clock are clamped."""
     clamped = min(max(seconds, 0), _LAST_SECOND) if isfinite(seconds) else 0
-    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(clamped))
+    return datetime.fromtimestamp(clamped, UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
