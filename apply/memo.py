@@ -24,6 +24,8 @@ These helpers serve the smaller caches, such as those of the reconciler. The mai
 | `CachedCell`, `MapObservations` | the last cell and the identified paths of each map | `PollState`, in `MapObserver` |
 | `LvmCache` | LVM's report on volume groups | `VolumeGroups`, in `StorageLoop` |
 | `DeviceCache` | the sysfs facts of block devices, until their next kernel event | `UserScanner` |
+| `SharedDevices` | without events, the same facts until the audit's next reading begins | `AuditHost` |
+| `HostDisks` | the WWID and the bus of each disk, while its device exists | `HostAccess` |
 | `OpenFileScanner` | the last scan of all processes' open files | `UserScanner` |
 """
 
