@@ -47,7 +47,7 @@ def _findings_on(findings: Collection[Finding], nodes: Collection[str], in_maint
     for finding in findings:
         also_counted = in_maintenance if finding.code in FORBIDS_REASSURANCE else ()
         if affected := tuple(node for node in finding.nodes if node in nodes or node in also_counted):
-            yield finding._replace(nodes=affected)
+            yield finding if affected == finding.nodes else finding._replace(nodes=affected)
         elif nodes and finding.code in RISKS_DATA:
             yield finding
 

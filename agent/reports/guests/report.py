@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator, Set
+from functools import cached_property
 
 from agent.cluster.diagnosis.cluster import Evidence, diagnose_cluster
 from agent.cluster.diagnosis.grouped.listing import problem_list, problems_in
@@ -14,6 +15,7 @@ from agent.cluster.san.ports import path_ends
 from agent.cluster.view.queries.guests import RunningGuest, has_libvirt_guest, is_called, running_guests
 from agent.cluster.view.reported_cells import ReportedCells
 from agent.cluster.view.san.reasons import current_reasons
+from agent.cluster.view.single_flight import let_requests_pass
 from agent.node import Node
 from agent.reports.guests.hosts import guest_hosts
 from agent.reports.guests.migration import SCOPE, MigrationCheck, map_state, relevant_luns
@@ -57,11 +59,15 @@ class GuestReport:
         in_maintenance = {guest.node for guest in self._guests if self._san.nodes[guest.node].maintenance}
         self._evidence_including = {name: node.problems.snapshot(including=name) for name in in_maintenance}
         self._without_guest_states = {name for name in fresh if not _reports_guest_states(view, name) and has_libvirt_guest(view, name)}
-        luns = None if called is None else relevant_luns(self._guests, self._hosts)
-        self._migration = MigrationCheck(self._evidence, self._san, self._hosts, luns)
+        self._checked_luns = None if called is None else relevant_luns(self._guests, self._hosts)
+
+    @cached_property
+    def _migration(self) -> MigrationCheck:
+        return MigrationCheck(self._evidence, self._san, self._hosts, self._checked_luns)
 
     async def listing(self) -> GuestListJson:
         """Return all guests."""
+        await let_requests_pass()  # between the reading of the guests and the check of all LUNs
         guests = []
         for guest in self._guests:
             guests.append(self._summary(guest))
