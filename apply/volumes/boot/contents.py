@@ -5,6 +5,7 @@ The links in /dev/disk cannot show a copy, because each leads only to the device
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
+from pathlib import Path
 
 from apply.host.kernel import disks
 from apply.host.udev_database import udev_properties
@@ -23,9 +24,8 @@ def find_contents(backings: Backings, entries: Mapping[str, str], named_by_conte
     `entries` has the target of each entry by the kernel name of its source. `named_by_content` are some of these sources.
     """
     by_content: dict[str, _Carriers] = defaultdict(list)
-    for device, wwid in _devices_of_luns(backings):
-        if content := sanitize(content_id(udev_properties(device.number, backings.inventory.root))):
-            by_content[content].append((device, wwid))
+    for content, device, wwid in _contents_of_luns(backings):
+        by_content[content].append((device, wwid))
     mounts, sightings = backings.own_mounts(), {}
     for content, carriers in by_content.items():
         if content.startswith(f"{PHYSICAL_VOLUME} "):
@@ -35,17 +35,29 @@ def find_contents(backings: Backings, entries: Mapping[str, str], named_by_conte
     return sightings
 
 
-def _devices_of_luns(backings: Backings) -> Iterator[tuple[BlockDevice, str]]:
-    """Yield the maps, the SAN disks without a map, and the partitions of both. A new snapshot often has no map."""
+def _contents_of_luns(backings: Backings) -> Iterator[tuple[str, BlockDevice, str]]:
+    """Yield each content with its device and its LUN.
+
+    The devices are the maps, the SAN disks without a map, and the partitions of both. A new snapshot often has no map.
+    """
     inventory, paths = backings.inventory, set[str]()
     for device in inventory.mapper_devices():
         if device.wwid:
             paths.update(inventory.below(device.kernel))
-            yield device, sanitize(device.wwid)
+            if content := _content_of(device, inventory.root):
+                yield content, device, sanitize(device.wwid)
     namespaces = set(backings.nvme_disks)
     for disk in sorted(disks.inodes(inventory.root / "sys").keys() - paths):
-        for wwid in backings.of(disk).luns if disk.startswith("sd") or disk in namespaces else ():
-            yield from ((device, wwid) for device in inventory.with_partitions(disk))
+        if not disk.startswith("sd") and disk not in namespaces:
+            continue
+        for device in inventory.with_partitions(disk):
+            # Identifying the LUN costs more than the content, which a new LUN lacks.
+            if content := _content_of(device, inventory.root):
+                yield from ((content, device, wwid) for wwid in backings.of(disk).luns)
+
+
+def _content_of(device: BlockDevice, root: Path) -> str:
+    return sanitize(content_id(udev_properties(device.number, root)))
 
 
 def _physical_volume(backings: Backings, carriers: _Carriers) -> Sighting:
