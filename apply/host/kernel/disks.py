@@ -174,9 +174,11 @@ def hardware_request_kb(sysfs: Path, dev: str) -> int:
 
 def holders(sysfs: Path, dev: str) -> tuple[str, ...]:
     """Return the device-mapper UUIDs or else the names of the devices on a disk and its partitions. Raises OSError."""
-    disk = sysfs / "block" / dev
-    entries = (*(disk / "holders").iterdir(), *disk.glob(f"{dev}*/holders/*"))
-    return tuple(sorted(dm_uuid(sysfs, name) or name for name in {entry.name for entry in entries}))
+    disk = f"{sysfs}/block/{dev}"
+    kernel_names = set(os.listdir(f"{disk}/holders"))  # noqa: PTH208 (a `Path` costs more than the listing)
+    for partition in list_names(disk, dev):
+        kernel_names.update(list_names(f"{disk}/{partition}/holders"))
+    return tuple(sorted(dm_uuid(sysfs, name) or name for name in kernel_names))
 
 
 def is_path_of_map(sysfs: Path, dev: str) -> bool:

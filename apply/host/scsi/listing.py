@@ -16,8 +16,9 @@ _NUMERIC_WWID = re.compile(r"[23][0-9a-f]{16,}")
 
 def list_disks(root: Path) -> list[ScsiDevice]:
     """Return the SCSI disks, apart from those that disappear meanwhile. Raises OSError."""
-    names = sorted(filter(_DISK.fullmatch, disks.inodes(root / "sys")), key=lambda name: (len(name), name))
-    return [disk for name in names if (disk := _read_disk(root, name)) is not None]
+    sysfs = root / "sys"
+    names = sorted(filter(_DISK.fullmatch, disks.inodes(sysfs)), key=lambda name: (len(name), name))
+    return [disk for name in names if (disk := _read_disk(root, sysfs, name)) is not None]
 
 
 def is_same_device(root: Path, device: ScsiDevice) -> bool:
@@ -35,9 +36,8 @@ def map_size(root: Path, wwid: str) -> int | None:
     return None
 
 
-def _read_disk(root: Path, name: str) -> ScsiDevice | None:
+def _read_disk(root: Path, sysfs: Path, name: str) -> ScsiDevice | None:
     """Return a disk's facts, or None if it was removed. Raises OSError if it exists but its holders are unknown."""
-    sysfs = root / "sys"
     instance, attachment = disks.inode(sysfs, name), attachment_of(sysfs, name)
     if instance is None or not attachment.scsi_address:
         return None
@@ -61,7 +61,7 @@ def _read_disk(root: Path, name: str) -> ScsiDevice | None:
         wwid=wwids[0] if wwids else "",
         instance=instance,
     )
-    return disk if is_same_device(root, disk) else None
+    return disk if disks.inode(sysfs, name) == instance else None
 
 
 def _with_udev_wwid(from_page: tuple[str, ...], from_udev: str) -> tuple[str, ...]:
