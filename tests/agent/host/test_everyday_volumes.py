@@ -143,7 +143,7 @@ def test_no_report_after_a_restart_lacks_a_mount_that_an_outage_has_ended(cluste
     # An overdue reading no longer holds the report back, and the alerts must not take that report for a repair.
     monkeypatch.setattr(runner, "FIRST_READING_SECONDS", 0.0)
     node.start_agent()
-    cluster.wait(1.5)
+    cluster.wait(1)
     problems = cluster._nodes[node.name].problems
     assert problems.snapshot().undecided_nodes == {node.name}
     cluster.wait(2)
