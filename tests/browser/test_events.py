@@ -118,7 +118,8 @@ def test_filters_are_stored_in_the_url(cluster: Any, visit: Any) -> None:
     page.wait_for_selector(".panel-head:has-text('match')")
     page.wait_for_selector(".event-what:has-text('LUN vmpool-b')")  # the names come after the events, and what is older still later
     messages = page.locator(".event-what").all_inner_texts()
-    assert messages and all("LUN vmpool-b" in message for message in messages), "a LUN's edits are found by its alias"
+    assert any("LUN vmpool-b" in message for message in messages), "a LUN's edits are found by its alias"
+    assert all(re.search(r"LUN vmpool-b| and \d+ more", message) for message in messages), "an edit with unlisted keys may concern it"
     page.get_by_label("Node", exact=True).select_option("n3")
     page.wait_for_selector("text=No events match the filter.")
     page.wait_for_url(lambda url: url.endswith("#/events?kind=configuration&node=n3&object=VMPOOL-B"))
