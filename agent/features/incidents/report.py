@@ -62,7 +62,8 @@ class Lines:
     def json(self, selection: Selection, figures: Figures, max_guests: int = _LISTED_GUESTS) -> IncidentJson:
         """Return the short form."""
         incident = selection.incident
-        subject, guests = subject_of(incident), self._guests(incident.guests)
+        subject = subject_of(incident)
+        guests = self._guests(incident.guests)
         severity = "error" if figures.is_error else "warning"
         listed: list[GuestJson] = [
             {"type": guest.type, "id": int(guest.id) if guest.id else None, "name": guest.name or None} for guest in guests[:max_guests]

@@ -37,7 +37,8 @@ class Totals:
 
     def __init__(self, since: float, until: float) -> None:
         self.incomplete_guests = 0
-        self._since, self._until = since, until
+        self._since = since
+        self._until = until
         self._totals: defaultdict[tuple[str, str], _Total] = defaultdict(_Total)
         self._ids_by_term: dict[str, str] = {}
 
