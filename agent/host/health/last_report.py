@@ -1,7 +1,7 @@
 """The health report that this node has published last, and the amendments to it that need no new poll."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 import msgspec
@@ -14,7 +14,7 @@ from apply.cells.map_reports import MapWriter
 from apply.cells.namespace_pages import with_pages
 from apply.cells.path_reasons import PATH_REASONS_CELL
 from apply.health.maps.inputs import same_for_health
-from store.health.cells import AUDIT_FACTS, MULTIPATH_APPLY, MULTIPATH_MAP, Cell, changed_by_identity
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell, changed_by_identity
 
 
 class _Report(NamedTuple):
@@ -61,19 +61,18 @@ class LastReport:
 
     def amend_reasons(self, reasons: Sequence[Cell]) -> None:
         """Publish the report with new reasons for its down paths, if it can be amended."""
-        if self._amendable is None:
-            return
-        config, cells = self._amendable
-        other_cells = [cell for cell in cells if cell.key != PATH_REASONS_CELL]
-        self._amend(config, [*other_cells, *reasons])
+        self._replace({PATH_REASONS_CELL}, reasons)
 
     def amend_facts(self, facts: Sequence[Cell]) -> None:
-        """Publish the report with the present cells of all subjects of the audit, if it can be amended."""
+        """Publish the report with the present cells of these subjects of the audit, if it can be amended."""
+        self._replace({cell.key for cell in facts}, facts)
+
+    def _replace(self, keys: Collection[tuple[str, str]], new_cells: Sequence[Cell]) -> None:
         if self._amendable is None:
             return
         config, cells = self._amendable
-        other_cells = [cell for cell in cells if cell.kind != AUDIT_FACTS]
-        self._amend(config, [*other_cells, *facts])
+        other_cells = [cell for cell in cells if cell.key not in keys]
+        self._amend(config, [*other_cells, *new_cells])
 
     def _amend(self, config: ConfigView | None, cells: list[Cell]) -> None:
         self._amendable = _Report(config, cells)

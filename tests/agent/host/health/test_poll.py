@@ -467,6 +467,12 @@ async def test_new_facts_of_the_audit_are_reported_without_a_poll(memory_cluster
     assert watched.cell() == before
 
 
+async def test_new_facts_leave_those_of_other_sources_in_the_report(memory_cluster: Any, tmp_path: Path) -> None:
+    watched, _ = await polled_with_facts(memory_cluster, tmp_path)
+    watched.loop.report_facts([facts_cell("files", None, "other", time.time())])
+    assert reported_error(watched) == "first"
+
+
 async def test_a_poll_that_is_due_reports_the_new_facts_itself(memory_cluster: Any, tmp_path: Path) -> None:
     watched, facts = await polled_with_facts(memory_cluster, tmp_path)
     watched.loop._state.poll.set()
