@@ -17,6 +17,7 @@ from apply.cells.audit.facts import read_facts
 from apply.files.host_paths import HostPaths
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
 from apply.reconcile.maps.persistence import queue_seconds
+from apply.reconcile.setting_origins import SettingOrigins
 from apply.syntax.reader import read_conf
 from scripts.golden.host.audit_failover import FAILOVER_SAMPLES
 from store.health.cells import NVME_SUBSYSTEM, Cell
@@ -302,6 +303,14 @@ def test_it_is_a_note_and_no_warning_that_recheck_wwid_is_off(tmp_path, loaded, 
     shown = [note.text for note in host.results(SETTINGS, Note) if not isinstance(note, DetailNote)]
     assert any(text.startswith("recheck_wwid is off") for text in shown) == is_off
     assert host.verdict(SETTINGS) == {Examined}
+
+
+def test_each_array_and_each_lun_with_its_own_value_has_its_own_settings():
+    loaded = 'devices {\ndevice {\nvendor "ACME"\nproduct "X"\nfailback 7\n}\n}\nmultipaths {\nmultipath {\nwwid c\nfailback 9\n}\n}\n'
+    maps = [Map(uuid=wwid, vend=vendor, prod="X") for wwid, vendor in (("a", "ACME"), ("b", "OTHER"), ("c", "ACME"), ("d", "ACME"))]
+    origins = SettingOrigins(DaemonSnapshot(1, read_conf(loaded), Topology(tuple(maps)), {}), {}, complete=True)
+    failbacks = [setting.value for mpath in maps for setting in origins.of(mpath).settings if setting.keyword == "failback"]
+    assert failbacks == ["7", "manual", "9", "7"]
 
 
 def test_a_lun_that_multipathd_ignores_is_named_unless_the_kernel_has_its_map(tmp_path):
