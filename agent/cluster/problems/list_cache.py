@@ -21,7 +21,7 @@ class ProblemListCache:
 
     def with_list(self, evidence: Evidence) -> Evidence:
         """Return equal evidence with its own list in `grouped`. All callers share the result, also those in worker threads."""
-        self._entries = [entry for entry in self._entries if entry[0].rows == evidence.rows]
+        self._entries = [entry for entry in self._entries if not _is_outdated(entry[0], evidence)]
         for known, listed in self._entries:
             if known == evidence:
                 return listed
@@ -29,3 +29,8 @@ class ProblemListCache:
         listed = with_problem_list(copy)
         self._entries = [(copy, listed), *self._entries][:_MAX_LISTS]
         return listed
+
+
+def _is_outdated(known: Evidence, current: Evidence) -> bool:
+    """Return whether `known` would keep earlier rows in memory, or the earlier configuration that its lookup of storages reads."""
+    return known.storages_on is not current.storages_on or known.rows != current.rows

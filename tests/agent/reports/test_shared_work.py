@@ -81,6 +81,13 @@ async def test_a_change_of_any_evidence_gives_another_list(san: San) -> None:
     assert DATABASE_LOST in [problem.code for problem in listing.problem_list(san.problems.snapshot()).problems]
 
 
+async def test_no_list_keeps_an_earlier_configuration(san: San) -> None:
+    san.problems.of_resources()
+    await san.n1.writer.record({"defaults": {"polling-interval": "7"}})
+    current = san.problems.snapshot()
+    assert [listed for _, listed in san.problems._lists._entries] == [current]
+
+
 async def test_two_readers_that_group_at_the_same_time_get_the_same_groups(san: San) -> None:
     await san.report(ports(A0))
     listed = listing.problem_list(san.problems.snapshot())
