@@ -4,6 +4,10 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 
+from prometheus_client import CollectorRegistry, generate_latest
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.registry import Collector
+
 from agent import __version__
 from agent.cluster.diagnosis.cluster import Evidence
 from agent.cluster.diagnosis.nagios import PluginStatus, diagnose_current, graded_luns, lun_status, plugin_status
@@ -15,7 +19,6 @@ from agent.features.audit.checks.core.results import Outcome
 from agent.features.audit.report.cluster import run_audit
 from agent.node import Node
 from agent.reports.check import scope_to_storage
-from agent.reports.gauges import Gauges, encode_labels
 from agent.reports.problem_metrics import PROBLEM_METRICS, problem_samples
 from agent.reports.status import node_json
 from agent.reports.storages import storages_json
@@ -88,21 +91,23 @@ METRICS = {
 """The help text of every gauge, by its name without the `pathmesh_` prefix."""
 
 
-class _Scrape:
+class _Scrape(Collector):
     """The samples of one scrape. If the node's view is `stale`, every status is reported as unknown."""
 
     def __init__(self, cluster: str, node: str, *, stale: bool) -> None:
         self.node, self.stale = node, stale
         self._labels = {"cluster": cluster, "node": node}
-        self.gauges = Gauges("pathmesh_", METRICS)
+        self._families = {name: GaugeMetricFamily(f"pathmesh_{name}", text) for name, text in METRICS.items()}
 
     def add(self, name: str, value: float | None, /, **labels: str) -> None:
         self.add_all({name: value}, labels)
 
     def add_all(self, values: Mapping[str, float | None], labels: Mapping[str, str]) -> None:
-        encoded = encode_labels({**self._labels, **labels})
+        all_labels = {**self._labels, **labels}
         for name, value in values.items():
-            self.gauges.add(name, value, encoded)
+            if value is not None:
+                family = self._families[name]
+                family.add_sample(family.name, all_labels, value)
 
     def shown(self, status: PluginStatus) -> PluginStatus:
         return PluginStatus.UNKNOWN if self.stale else status
@@ -114,6 +119,9 @@ class _Scrape:
         counts = Counter((item.code, item.severity.value, item.about.value) for item in findings)
         for (code, severity, subject), count in counts.items():
             self.add(name, count, code=code, severity=severity, about=subject)
+
+    def collect(self) -> list[GaugeMetricFamily]:
+        return [family for family in self._families.values() if family.samples]
 
 
 async def metrics_text(node: Node) -> bytes:
@@ -150,7 +158,9 @@ def _render(
     _add_cluster_samples(scrape, whole)
     for sample in problem_samples(whole):
         scrape.add(sample.name, sample.value, **sample.labels)
-    return scrape.gauges.encode()
+    registry = CollectorRegistry()
+    registry.register(scrape)
+    return generate_latest(registry)
 
 
 def _add_lun_samples(
@@ -171,7 +181,8 @@ def _add_lun_samples(
         if row.kind == MULTIPATH_MAP:
             lun = model.luns.get(row.id)
             alias = lun.alias if lun else cell and cell.inventory.alias
-            kind, labels = "lun", {"wwid": row.id, "alias": alias or row.id}
+            kind = "lun"
+            labels = {"wwid": row.id, "alias": alias or row.id}
             values["lun_size_bytes"] = cell.inventory.size_bytes if cell is not None else None
             if effective.state not in (CellState.UNKNOWN, CellState.PENDING):
                 values["lun_paths_slow"] = len(detail.slow_paths or ())
