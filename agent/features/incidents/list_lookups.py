@@ -24,10 +24,14 @@ class ListLookups:
     """The lookups of one request."""
 
     def __init__(self) -> None:
-        self.bits: Callable[[Mapping[str, str]], dict[str, int]] = cache_last_long_list(positions)
+        self._positions: Callable[[list[str]], dict[str, int]] = cache_last_long_list(positions)
         self.guests = cache_last_long_list(disk_of_each_guest)
         self._luns_by_name = cache_last_long_list(_luns_by_name)
         self._disks_by_name = cache_last_long_list(_disks_by_name)
+
+    def bits(self, luns: Mapping[str, str]) -> dict[str, int]:
+        """Return the bit of each LUN. It depends on their order, which a comparison of mappings ignores."""
+        return self._positions(list(luns))
 
     def luns_called(self, terms: Iterable[str], luns: Mapping[str, str]) -> set[str]:
         """Return the LUNs whose lower-case ID or name is one of the terms."""

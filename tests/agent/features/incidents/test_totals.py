@@ -57,6 +57,18 @@ def test_the_length_is_that_of_the_union(seed):
     assert length(intervals) == sum(end - start for start, end in union(intervals))
 
 
+def test_equal_luns_in_another_order_have_other_bits():
+    """An incident that is not archived yet has its LUNs in the order in which they failed."""
+    names = [f"lun{number:02}" for number in range(40)]
+    lookups = ListLookups()
+    for order in (names, names[::-1]):
+        incident = sample_incident(0, 100, "port P", {})
+        incident.luns = {name: name for name in order}
+        incident.spans = [Span(0, 10, "n2", "1")]
+        harmed = [name for name in names if Selection(incident, {"lun": frozenset({name})}, lookups).figures()]
+        assert harmed == order[:1]
+
+
 def test_a_short_list_does_not_replace_a_long_one():
     calls = []
     lookup = cache_last_long_list(lambda items: calls.append(len(items)))
