@@ -3,6 +3,7 @@
 from collections import Counter
 from functools import partial
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -15,6 +16,8 @@ from apply.health.identify_paths import identify_path
 from apply.host.kernel import disks
 from apply.host.kernel.files import KernelFiles
 from apply.host.run_command import HostProgramRunner
+from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
+from apply.syntax.reader import read_conf
 from apply.volumes.direct.disks import HostDisks
 from tests.apply.host.captures import write_capture
 
@@ -30,12 +33,17 @@ class WithoutDaemon(GivenCells):
         return NodeFacts(daemon="not-installed")
 
 
+class WithDaemon(GivenCells):
+    def node_facts(self, node):
+        return NodeFacts(daemon="running")
+
+
 @pytest.fixture
 def root(tmp_path):
     return write_capture(tmp_path, "iscsi", "in-map")
 
 
-async def examined(root, files=None, *, retired=(), is_proxmox_host=False, has_maps=False):
+async def examined(root, files=None, *, retired=(), is_proxmox_host=False, has_maps=False, daemon=None):
     """Return the group of the LUN, or None. `files` are texts by name, or by a pattern for existing files."""
     for holder in () if has_maps else root.glob("sys/block/sd*/holders/*"):
         holder.unlink()
@@ -47,7 +55,8 @@ async def examined(root, files=None, *, retired=(), is_proxmox_host=False, has_m
     paths, programs = HostPaths(root / "etc/multipath", root / "state"), HostProgramRunner(read_only=True)
     access = SimpleNamespace(is_real=False, programs=programs, paths=paths, is_proxmox_host=is_proxmox_host)
     access.disks = partial(HostDisks, identify=identify_path)
-    host = AuditHost("n1", settings, access, WithoutDaemon({"n1": []}), None, None, retired=lambda: retired)
+    cells = WithoutDaemon({"n1": []}) if daemon is None else WithDaemon({"n1": []})
+    host = AuditHost("n1", settings, access, cells, None, AsyncMock(return_value=daemon), retired=lambda: retired)
     facts = await UnmappedReader(host).read(requested=True)
     return next((group for group in facts.groups if WWID in (lun.wwid for lun in group.luns)), None)
 
@@ -57,6 +66,13 @@ async def test_the_maps_of_a_stopped_multipathd_still_count(root):
     group = await examined(root)
     assert [obstacle.cause for obstacle in group.obstacles] == ["no-multipathd"]
     assert not (group.manager or group.users or group.named_in or group.is_boot_disk or group.is_retired)
+
+
+async def test_a_path_counts_although_multipathd_lists_a_deleted_one_with_its_name(root):
+    stale = Map(uuid="3600other", path_groups=(PathGroup(paths=(DaemonPath("sda"),)),))
+    group = await examined(root, daemon=DaemonSnapshot(1, read_conf(""), Topology((stale,)), {}))
+    [lun] = [lun for lun in group.luns if lun.wwid == WWID]
+    assert list(lun.devs) == ["sda", "sdb"]
 
 
 @pytest.mark.parametrize(
