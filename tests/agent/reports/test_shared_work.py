@@ -13,6 +13,7 @@ from agent.cluster.diagnosis import nagios
 from agent.cluster.diagnosis.grouped import listing
 from agent.cluster.diagnosis.scope import evidence_per_lun, scope_to_node
 from agent.cluster.problems.collector import OwnFindings
+from agent.cluster.problems.list_cache import ProblemListCache
 from agent.cluster.view.queries.guests import running_guests
 from agent.reports.guests import migration
 from agent.reports.guests.report import GuestReport
@@ -86,6 +87,28 @@ async def test_no_list_keeps_an_earlier_configuration(san: San) -> None:
     await san.n1.writer.record({"defaults": {"polling-interval": "7"}})
     current = san.problems.snapshot()
     assert [listed for _, listed in san.problems._lists._entries] == [current]
+
+
+def described(listed):
+    return [(problem.id, problem.message, problem.advice, problem.findings, problem.impact()) for problem in listed.problems]
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_a_list_that_others_have_read_equals_a_new_one(san: San, seed: int) -> None:
+    random = Random(seed)
+    for step in range(4):
+        if step == 2:
+            await san.maintain(A0)
+        await san.report(random_faults(random))
+        whole = await san.problems.copy()
+        nagios.check_luns(whole, set())
+        for node in NODES:
+            nagios.check_cluster(scope_to_node(whole, node))
+            listing.problem_list(whole).on_node(node)
+        shared = listing.problem_list(await san.problems.copy())
+        assert shared is whole.grouped
+        with patch.object(san.problems, "_lists", ProblemListCache()):
+            assert described(shared) == described(listing.problem_list(await san.problems.copy()))
 
 
 async def test_two_readers_that_group_at_the_same_time_get_the_same_groups(san: San) -> None:
