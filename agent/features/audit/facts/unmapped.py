@@ -107,8 +107,7 @@ class UnmappedReader:
         """Return the facts. `daemon` is multipathd's state if it is not running. Raises OSError or WwidsError."""
         names = disks.inodes(self._sysfs).keys()
         wwids = {disk.dev: wwid for wwid, paths in luns.items() for disk in paths}
-        # multipathd may still list a deleted path, whose name now belongs to one of these LUNs.
-        in_maps = daemon.devices_in_maps - wwids.keys() if isinstance(daemon, DaemonSnapshot) else set()
+        in_maps = self._paths_of_maps(daemon) if isinstance(daemon, DaemonSnapshot) else set()
         devices, identity_of = self._path_devices(sorted(names - in_maps), wwids)
         has_powerpath = any(name.startswith("emcpower") for name in names)  # it holds no path that it uses
         platform = volume_platform(self._root)
@@ -136,6 +135,10 @@ class UnmappedReader:
             )
             groups[group].append(UnmappedDisk(wwid, tuple(path.dev for path in paths), paths[0].size_bytes, targets))
         return replace(_bounded(groups, is_local=self._host.is_local), has_managed_files=(host_paths.conf_dir / MAIN_DROP_IN).exists())
+
+    def _paths_of_maps(self, daemon: DaemonSnapshot) -> set[str]:
+        """Return the devices that are known to be in maps. multipathd may still list a deleted path, whose name another disk has now."""
+        return daemon.devices_in_maps.intersection(disk.dev for disk in self._disks.possible_paths() if disk.wwid in daemon.maps)
 
     def _path_devices(self, names: Iterable[str], wwids: Mapping[str, str]) -> tuple[dict[str, PathDevice], dict[str, str]]:
         """Return all disks that are in no map, and their path identities. Local disks count, because an exception may admit them too."""

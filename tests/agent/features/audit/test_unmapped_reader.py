@@ -3,7 +3,7 @@
 from collections import Counter
 from functools import partial
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
@@ -68,11 +68,28 @@ async def test_the_maps_of_a_stopped_multipathd_still_count(root):
     assert not (group.manager or group.users or group.named_in or group.is_boot_disk or group.is_retired)
 
 
+def daemon_with_map(wwid, dev, config=""):
+    mpath = Map(uuid=wwid, path_groups=(PathGroup(paths=(DaemonPath(dev),)),))
+    return DaemonSnapshot(1, read_conf(config), Topology((mpath,)), {})
+
+
 async def test_a_path_counts_although_multipathd_lists_a_deleted_one_with_its_name(root):
-    stale = Map(uuid="3600other", path_groups=(PathGroup(paths=(DaemonPath("sda"),)),))
-    group = await examined(root, daemon=DaemonSnapshot(1, read_conf(""), Topology((stale,)), {}))
+    group = await examined(root, daemon=daemon_with_map("3600other", "sda"))
     [lun] = [lun for lun in group.luns if lun.wwid == WWID]
     assert list(lun.devs) == ["sda", "sdb"]
+
+
+async def test_an_exception_admits_a_local_disk_that_has_the_name_of_a_deleted_path(root):
+    daemon = daemon_with_map("3600other", "sdz", 'blacklist {\n devnode "^sd"\n}\n')
+    group = await examined(root, {"sys/block/sdz/dev": "65:144"}, daemon=daemon)
+    assert "sdz" in group.obstacles[0].admits
+
+
+async def test_the_kernel_is_not_asked_about_the_paths_of_maps(root):
+    with patch.object(disks, "number", wraps=disks.number) as number:
+        await examined(root, daemon=daemon_with_map(WWID, "sda"))
+    asked = {call.args[1] for call in number.call_args_list}
+    assert "sdb" in asked and "sda" not in asked
 
 
 @pytest.mark.parametrize(
