@@ -31,7 +31,7 @@ _prctl = ctypes.CDLL(None).prctl
 
 
 def end_with(parent: int) -> None:
-    """Make the kernel end this child even if its parent is killed (prctl(2)). If that has happened since the fork, end at once."""
+    """Make the kernel end this child even if its parent is killed (prctl(2)). Exit if the parent has died since the fork."""
     _prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
     if os.getppid() != parent:
         os._exit(1)

@@ -58,7 +58,8 @@ class DesiredStateBuilder:
                 digest, render(), frozenset(), may_remove=True, empty=True, needed=False, rendering=lambda names: render(retained=names)
             )
         model = config.model
-        version, version_error = None, None
+        version = None
+        version_error = None
         backports: Collection[str] = ()
         if not model.empty:
             try:
