@@ -1,6 +1,6 @@
 """API operations for the cluster status, nodes, apply, and the liveness and readiness probes."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import starmap
 from typing import Any
 
@@ -26,6 +26,7 @@ from agent.responses.history import TraceJson
 from agent.responses.host import ApplyResultJson, ApplyStateJson, OwnRenderJson, PeerRenderJson
 from agent.responses.service import AliveJson, ReadyJson
 from agent.responses.status import GroupedStatusJson, NodeJson, NodesJson, StatusJson
+from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import split_cell
 from apply.files.render import render_drop_ins
 from apply.health.observation import PathKey
@@ -76,22 +77,20 @@ async def get_node(node: Node, request: Request) -> JsonResponse[NodeJson]:
 async def get_node_maps(node: Node, request: Request) -> JsonResponse[MapListJson]:
     await node.view.prepare_diagnosis()
     name = _require_node(node.view, request.path_params["name"])
-    head = msgspec.json.encode(_reporter_json(node.view, name))[:-1] + b',"maps":['
-    tail = b'],"path_labels":' + msgspec.json.encode(path_labels(node.view, sample_cells(node.view, [name]))) + b"}"
+    labels = path_labels(node.view, sample_cells(node.view, [name]))
     entries = map_entries(node, name, priorities=query_flag(request, "priorities"))
-    return JsonResponse(await join_json_array(head, map(msgspec.json.encode, entries), tail))
+    return JsonResponse(await encode_maps(node.view, name, entries, path_labels=labels))
 
 
-def maps_document(node: Node, name: str) -> dict[str, Any]:
-    """Return a node's `map_entries` with the state of its report."""
-    return {**_reporter_json(node.view, name), "maps": list(map_entries(node, name))}
+async def encode_maps(view: ClusterView, name: str, entries: Iterable[dict[str, Any]], **more: object) -> bytes:
+    """Return a node's `map_entries` with the state of its report, and further fields. Other requests are answered meanwhile."""
+    reporter = {"node": name, "reporter": view.freshness_by_node()[name].value, "age_seconds": view.age_seconds(name)}
+    head = msgspec.json.encode(reporter)[:-1] + b',"maps":['
+    tail = b"]," + msgspec.json.encode(more)[1:] if more else b"]}"
+    return await join_json_array(head, map(msgspec.json.encode, entries), tail)
 
 
-def _reporter_json(view: ClusterView, name: str) -> dict[str, Any]:
-    return {"node": name, "reporter": view.freshness_by_node()[name].value, "age_seconds": view.age_seconds(name)}
-
-
-def map_entries(node: Node, name: str, *, priorities: bool = False) -> Iterator[dict[str, Any]]:
+def map_entries(node: Node, name: str, *, priorities: bool = False, with_users: bool = False) -> Iterator[dict[str, Any]]:
     """Return a node's maps as the matrix shows them. Those of an unreachable node are unknown, and include the last report.
 
     The entries are built on demand, and describe the moment of this call.
@@ -120,6 +119,9 @@ def map_entries(node: Node, name: str, *, priorities: bool = False) -> Iterator[
         }
         if figures:
             _add_path_io(document, figures)
+        if with_users:
+            users = cell.read(MapDetail).used_by if freshness is Freshness.FRESH else msgspec.UNSET
+            document["used_by"] = None if users is msgspec.UNSET else users
         return document
 
     return starmap(entry, maps)

@@ -3,7 +3,6 @@
 Expensive sections are included only on request.
 """
 
-import asyncio
 import inspect
 import re
 from collections.abc import Callable
@@ -13,7 +12,7 @@ import msgspec
 from starlette.requests import Request
 
 from agent import __version__
-from agent.api.operations.cluster import maps_document
+from agent.api.operations.cluster import encode_maps, map_entries
 from agent.api.operations.membership import connectivity_json
 from agent.api.operations.san.listing import san_document
 from agent.api.requests import JsonResponse
@@ -21,6 +20,7 @@ from agent.api.routes import Operation, QueryParam
 from agent.cluster.diagnosis.cluster import diagnose_cluster
 from agent.cluster.diagnosis.grouped.listing import problem_list
 from agent.cluster.problems.documents import problem_details_json
+from agent.cluster.view.single_flight import let_requests_pass
 from agent.edits.history.rollout import newest_config_edit, rollout_json
 from agent.features.audit.checks.san_report import audit_json
 from agent.features.audit.report.cluster import audit_report_json
@@ -36,11 +36,8 @@ from agent.responses.dump import DumpJson, NodeVersionsJson, VersionsJson
 from agent.responses.history import HistoryJson, RolloutJson
 from agent.responses.incidents import IncidentsJson
 from agent.responses.problems import ProblemDetailsJson
-from apply.cells.multipath_map import MapDetail
 from store.codes.finding_json import FindingJson
 from store.errors import UnavailableError, UsageError
-from store.health.cells import MULTIPATH_MAP
-from store.health.matrix import Freshness
 from store.limits import limit
 
 DUMP_SCHEMA_VERSION = 1
@@ -65,21 +62,15 @@ async def _status(node: Node) -> msgspec.Raw:
 
 
 async def _maps(node: Node) -> dict[str, Any]:
-    """Return the maps of each node, starting with this one. Yields to the event loop between nodes."""
+    """Return the maps of each node, starting with this one."""
     view = node.view
     nodes, left_out, size = [], [], 0
     for name in sorted(view.node_names(), key=lambda name: name != node.identity.name):
-        await asyncio.sleep(0)
         await view.matrix.refresh_in_batches()
         if size >= limit("dump_maps_bytes") or name not in view.freshness_by_node():
             left_out.append(name)
             continue
-        document = maps_document(node, name)
-        for entry in document["maps"]:
-            cell = view.cell(name, MULTIPATH_MAP, entry["wwid"]) if document["reporter"] == Freshness.FRESH.value else None
-            users = cell.read(MapDetail).used_by if cell is not None else None
-            entry["used_by"] = None if users is msgspec.UNSET else users
-        text = msgspec.json.encode(document)
+        text = await encode_maps(view, name, map_entries(node, name, with_users=True))
         nodes.append(msgspec.Raw(text))
         size += len(text)
     return {"nodes": nodes, "left_out": left_out}
@@ -94,7 +85,7 @@ async def _problems(node: Node) -> list[ProblemDetailsJson]:
     """Return each problem in full. Yields to the event loop between problems."""
     problems = []
     for problem in problem_list(await node.problems.copy()).problems:
-        await asyncio.sleep(0)
+        await let_requests_pass()
         await node.view.matrix.refresh_in_batches()
         problems.append(problem_details_json(problem, node.problems))
     return problems
@@ -189,6 +180,8 @@ async def get_dump(node: Node, request: Request) -> JsonResponse[DumpJson]:
     """Return the dump. A failing database omits only the sections that depend on it, because a dump is needed most in that case."""
     document: dict[str, Any] = {}
     for name in _requested_sections(request.query_params.get("sections")):
+        if name not in _DEFAULT_SECTIONS:
+            await let_requests_pass()
         try:
             section = _SECTIONS[name](node)
             document[name] = await section if inspect.isawaitable(section) else section

@@ -1,11 +1,13 @@
 """The sections of the dump, including their size limits and database failures."""
 
 from typing import Any
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
 
 from agent.api.operations import dump
+from agent.cluster.view import single_flight
 from agent.edits.history.log import EditHistory
 from agent.host.loops import Host
 from agent.responses.dump import DumpJson
@@ -25,6 +27,14 @@ def test_slow_sections_are_included_only_on_request(api: Any) -> None:
 def test_maps_list_their_users(api: Any, map_cell: Any) -> None:
     api.observe(with_uses(map_cell(WWID, "healthy"), ["mount:/srv"]))
     assert [each["used_by"] for each in api.get("/v1/dump?sections=maps")["maps"]["nodes"][0]["maps"]] == [["mount:/srv"]]
+
+
+def test_other_requests_pass_between_the_maps_of_a_node(api: Any, map_cell: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    api.observe(map_cell(WWID, "healthy"))
+    monkeypatch.setattr(single_flight, "BYTES_PER_YIELD", 1)
+    monkeypatch.setattr(single_flight, "let_requests_pass", passes := AsyncMock())
+    api.get("/v1/dump?sections=maps")
+    assert passes.await_count == 1
 
 
 def test_truncated_sections_are_named(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:
