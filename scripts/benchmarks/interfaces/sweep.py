@@ -159,6 +159,7 @@ class _Sweep:
 
         def run(site: Site) -> None:
             with self._noting_failure(row, site):
+                site.wait_quiet()
                 began = time.monotonic()
                 cost = action.run(site)
                 idle_ms = 1000 * self._idle[site].during(time.monotonic() - began) if action.includes_idle else 0.0
