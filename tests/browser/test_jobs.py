@@ -119,6 +119,7 @@ def test_which_lun_is_on_its_last_path_and_where(job: Job, screenshot: Any) -> N
         job.took(1)
         if job.wide:
             expect(job.page.locator("#problem-line")).to_contain_text("vm-09")
+            expect(job.page.locator("#problem-line")).to_contain_text("More:")  # the line can load before the report on vm-02
             screenshot(job.page, "multipath")
     finally:
         for node, path in down:
