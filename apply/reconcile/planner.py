@@ -59,10 +59,10 @@ def plan_apply(desired: DesiredState, host: Observation, mode: Mode, queued_io: 
         return replace(plan, decision=Decision(Action.FAIL, error=error.detached()))
 
 
-def _draft(desired: DesiredState, host: Observation, mode: Mode) -> Planning[Plan]:
+def _draft(desired: DesiredState, host: Observation, mode: Mode, *, withholds: bool = False) -> Planning[Plan]:
     """Return the plan that follows from the files and from the users of the maps that leave them."""
     with_leaving, leaving = yield from with_leaving_luns(desired, host.saved, host.records.owned)
-    with_names, outlasting = yield from with_preserved_names(with_retiring_luns(with_leaving, host.saved), host)
+    with_names, outlasting = yield from with_preserved_names(with_retiring_luns(with_leaving, host.saved), host, withholds=withholds)
     target = ignore_header_changes(with_names, host.contents, host.records)
     changes = find_changes(target, host.contents, host.allowed, host.records)
     holders = reassigned_names(target, host.saved_main)
@@ -86,7 +86,7 @@ def _draft_within_consent(desired: DesiredState, host: Observation, mode: Mode) 
         return whole
     valid = replace(desired, rendered=keeping_overrides(desired.rendered, host.saved.get(OVERRIDES_DROP_IN)))
     harmless, withheld = without_removals(valid, (yield from _present_state(whole)))
-    draft = (yield from _draft(harmless, host, mode)) if whole.force else whole
+    draft = (yield from _draft(harmless, host, mode, withholds=bool(withheld))) if whole.force else whole
     is_held = not whole.force and (bool(withheld) or whole.changes.hold is PlanHold.IGNORANT)
     hold = draft.changes.hold
     if hold is not PlanHold.FOREIGN:

@@ -36,10 +36,13 @@ from apply.syntax.reader import read_conf
 from store.document import keys_not_in
 
 
-def with_preserved_names(desired: DesiredState, host: Observation) -> Planning[tuple[DesiredState, UsedMaps]]:
-    """Return the desired state with the file of the names that stay preserved, and the maps whose names must outlast a teardown."""
+def with_preserved_names(desired: DesiredState, host: Observation, *, withholds: bool) -> Planning[tuple[DesiredState, UsedMaps]]:
+    """Return the desired state with the file of the names that stay preserved, and the maps whose names must outlast a teardown.
+
+    An apply that `withholds` changes keeps the names even with `accept_renames`, because their loss may be one of those changes.
+    """
     if not desired.empty:
-        preserved = {} if host.accept_renames else host.preserved
+        preserved = {} if host.accept_renames and not withholds else host.preserved
         taken = set(wanted_names(desired).values()) if preserved else ()
         names = {wwid: name for wwid, name in preserved.items() if wwid not in desired.allow_list and name not in taken}
         return with_names_file(desired, names), {}

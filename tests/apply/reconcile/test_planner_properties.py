@@ -83,6 +83,14 @@ def test_the_plan_after_an_executed_plan_is_empty(first, history):
             assert is_empty(again) or awaits_consent
 
 
+def test_a_withheld_rename_does_not_happen_through_the_file_of_kept_names():
+    waiting = replace(desired(Lun(A), digest="d1"), may_remove=False, waits=True)
+    history = [Edit(desired(Lun(B, "y"), digest="d1"), {A: MOUNTED}, Mode.NORMAL), Edit(waiting, {}, Mode.FORCED)]
+    *_, (host, _, plan) = applies(friendly_host(LUNS, {A}, accept_renames=True), history)
+    assert plan.withheld and host.after(plan).maps[A] == "mpatha"
+    assert host.after(host.plan(desired(Lun(A), digest="d1"), Mode.FORCED)).maps[A] == A
+
+
 @thorough
 @given(hosts, histories)
 def test_no_map_in_use_is_removed_or_renamed_without_consent(first, history):
