@@ -3,6 +3,7 @@
 import json
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 import pytest
@@ -221,12 +222,10 @@ def test_every_exported_format_can_be_read_back(luns: Document, others: Document
 def test_any_text_is_imported_or_cleanly_refused(text: str) -> None:
     kind = detect_file_format(text)
     if kind is not None:
-        try:
+        with suppress(UsageError):
             found = read_import_file(kind, text)
-        except UsageError:
-            return
-        if not isinstance(found, ImportedSections):
-            found(DOCUMENT, NO_HOST_FACTS, build_model)
+            if not isinstance(found, ImportedSections):
+                found(DOCUMENT, NO_HOST_FACTS, build_model)  # it refuses a list in which no LUN can be identified
 
 
 @pytest.mark.parametrize(
