@@ -31,7 +31,7 @@ _PLACE = re.compile(
     r"[^`\n]*` \(?(?:on (?P<node>n[0-9]+)(?!(?:,| and| or) n?[0-9])|on n[0-9]+|there|on that node|on another (?:admin )?node)\b"
 )
 """The rest of a quoted command, if the text then says on which node to run it. `node` is set if that is a single node."""
-_REPEATED_NODE = re.compile(r"(`pathmesh demo on (n[0-9]+) [^`&|\n]*`) (?:\(on \2\)|on \2\b(?!(?:,| and| or) n?[0-9]))")
+_REPEATED_NODE = re.compile(r"(`pathmesh\sdemo\son\s(n[0-9]+)\s[^`&|\n]*`) (?:\(on \2\)|on \2\b(?!(?:,| and| or) n?[0-9]))")
 """A quoted command of the demo, and the words after it that only name its node again."""
 
 
