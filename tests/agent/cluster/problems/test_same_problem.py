@@ -78,7 +78,8 @@ def test_setups_and_weaknesses_are_known_and_judged_alike_under_each_id():
         assert only_in_audit["evidence"] in site.json("status", only_in_audit["id"])["message"]
         site.cluster.run("accept", *(item["id"] for item in warnings), "--reason", "test node")
         site.settle()
-        printed = {*re.findall(r"\b[0-9a-f]{8}\b", site.text("audit", "-v"))}
+        text = site.text("audit", "-v").replace(str(site.cluster.directory), "")  # Its random name can look like an ID.
+        printed = {*re.findall(r"\b[0-9a-f]{8}\b", text)}
         printed |= {item["id"] for item in site.json("accept", "--list")["acceptances"]}
         assert len(printed) > 2 and [name for name in printed if site.run("status", name).returncode] == []
 
