@@ -82,8 +82,18 @@ def status(console: Console, name: str | None, state: str | None, node: str | No
 
 
 def _show_by_name(console: Console, name: str) -> None:
-    """Show the LUN, the guest or the problem with this name. If none exists, the error suggests similar names of LUNs."""
+    """Show the problem, the LUN or the guest with this name. If none exists, the error suggests similar names of LUNs."""
     from agent.cli.commands import guest, lun
+
+    problem_error = None
+    if _PROBLEM_ID.fullmatch(name):  # first, because the agent searches all LUNs for a name that it does not know
+        try:
+            _show_problem(console, name)
+            return
+        except ApiError as error:
+            if error.code != "not-found":
+                raise
+            problem_error = error
 
     ctx = click.get_current_context()
     try:
@@ -94,9 +104,10 @@ def _show_by_name(console: Console, name: str) -> None:
         try:
             ctx.invoke(guest.show, guest=name)
         except (PathmeshError, CliUsageError):
-            if not _PROBLEM_ID.fullmatch(name):
+            if problem_error is None:
                 raise unknown_name_error(lun_error, name, "node, LUN or guest") from None
-            _show_problem(console, name)
+            if not _show_incident_or_task(name):
+                raise problem_error from None
 
 
 def _show_incident_or_task(name: str) -> bool:
@@ -112,12 +123,7 @@ def _show_incident_or_task(name: str) -> bool:
 
 
 def _show_problem(console: Console, problem_id: str) -> None:
-    try:
-        problem = console.get(f"/v1/problems/{problem_id}")
-    except ApiError as error:
-        if error.code == "not-found" and _show_incident_or_task(problem_id):
-            return
-        raise
+    problem = console.get(f"/v1/problems/{problem_id}")
     if console.output == "json":
         console.json(problem)
     elif console.output == "tsv":

@@ -2,11 +2,13 @@
 
 import json
 import re
+from unittest.mock import patch
 
 import pytest
 
 from agent.features.audit.report import document
 from apply.cells.audit.usable import WRITES, FailedFileSystem
+from apply.config.lun_names import LunNames
 from store.codes.advice import Advice, Role, Step
 from store.codes.hints import commands_in
 from tests.agent.api.schema_check import SchemaCheck
@@ -159,6 +161,17 @@ def test_the_id_of_an_alert_leads_to_what_became_of_its_problem_on_another_node(
         assert "remembers none" in site.text("status", "0badc0de")
         incident = site.json("incidents")["incidents"][0]
         assert site.json("status", incident["id"])["id"] == incident["id"]
+
+
+def test_the_id_of_a_problem_is_looked_up_before_a_lun_with_a_name_of_that_form():
+    with running_site(guests=False) as site:
+        site.cluster.run("lun", "set", "vm-02", "alias=0badc0de")
+        site.fail("CT0.FC0")
+        assert site.json("status", "0badc0de")["wwid"] == site.hosts.wwids["vm-02"]
+
+        port = next(problem for problem in site.problems() if "array port" in problem["message"])
+        with patch.object(LunNames, "not_found_error", side_effect=AssertionError("the agent has searched its LUNs")):
+            assert site.json("status", port["id"])["id"] == port["id"]
 
 
 def test_the_subject_of_a_dead_array_names_the_array():
