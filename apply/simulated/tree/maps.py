@@ -124,6 +124,8 @@ class MapLayout:
         guests = {"ids": self._proxmox_guests} if self._proxmox_guests else {}
         self._entries["etc/pve/.vmlist"] = json.dumps({"version": 1, **guests})
         self._entries["etc/pve/.members"] = json.dumps({"nodename": _PROXMOX_NODE, "version": 0})
+        if self._proxmox_guests:
+            self._entries["etc/pve/local"] = Path("nodes", _PROXMOX_NODE)
         counts = {dev.removeprefix("dm-"): count for dev, count in self._open_counts.items() if dev.startswith("dm-")}
         self._entries[OPEN_COUNTS] = "".join(f"{_MAJOR} {minor} {count}\n" for minor, count in counts.items())
         return self._entries

@@ -1,5 +1,6 @@
 """The tree of the simulated host, as the readers of a real host see it."""
 
+import asyncio
 import os
 from pathlib import Path
 
@@ -10,9 +11,12 @@ from agent.demo.setups.catalogue import SETUPS
 from apply.host.kernel import disks, fc, iscsi
 from apply.host.kernel.attachment import attachment_of
 from apply.host.path_facts import Bus, IscsiPortal
+from apply.host.run_command import HostProgramRunner
 from apply.host.sysfs import Sysfs
 from apply.simulated.multipathd import SimulatedDaemon
 from apply.simulated.tree.host import HostTree
+from apply.tasks.inspection.guest_disks import read_guest_disks
+from apply.volumes.names.guests import GuestDisk
 from tests.apply.simulated.tree.san_host import SanHost
 
 READY = "active ready running"
@@ -168,3 +172,13 @@ def test_a_restarted_simulator_removes_the_devices_that_have_gone(tmp_path: Path
     host.san.write()
     host.start()
     assert not os.path.lexists(host.sysfs / "block/sda") and not any(host.sysfs.glob("devices/*/host0/rport-0:0-0/target*"))
+
+
+def test_the_check_before_a_rename_finds_the_disks_of_guests(tmp_path: Path) -> None:
+    host = SanHost(tmp_path, "pure-fc")
+    host.san.guests = True
+    host.enter("mapped")
+    [configuration] = host.root.glob("etc/pve/nodes/*/qemu-server/101.conf")
+    configuration.write_text("scsi2: /dev/mapper/vm-01,size=32G\n")
+    found = asyncio.run(read_guest_disks(host.root, HostProgramRunner(), host.root / "etc/pve"))
+    assert (list(found.disks), found.unknown) == ([GuestDisk("VM 101", "/dev/mapper/vm-01")], "")
