@@ -11,12 +11,15 @@ from typing import Any, NamedTuple, TypeVar
 
 from apply.host.confinement.runner import ConfinedRunner
 from apply.host.run_command import ProgramOutput, ProgramRunner
+from apply.volumes.boot.host_names import HOSTNAME
 from store.codes.host import PROGRAM_FAILED
 from store.errors import UnavailableError
 from store.limits import limit
 from store.threads import run_in_thread
 
 ASK_SECONDS = 15.0
+LVM_FILES = ("/etc/lvm/lvm.conf", "/etc/lvm/lvmlocal.conf", "/etc/lvm/devices/system.devices", "/usr/sbin/lvm", HOSTNAME)
+"""The files on which LVM's answers depend."""
 _Answer = TypeVar("_Answer")
 
 

@@ -50,13 +50,13 @@ from apply.tasks.inspection.hypervisors import Hypervisors
 from apply.volumes.boot.backing import Backings
 from apply.volumes.boot.entries import CRYPTTAB, FSTAB
 from apply.volumes.boot.generators import generate_units
-from apply.volumes.boot.host_names import HOSTNAME, next_host_name
+from apply.volumes.boot.host_names import next_host_name
 from apply.volumes.boot.last_boot import read_last_boot, with_runs
 from apply.volumes.boot.login_owners import firmware_portals
 from apply.volumes.boot.logins import is_from_firmware, volume_platform
 from apply.volumes.boot.partition_tables import PartitionTable
 from apply.volumes.boot.signatures import Signature
-from apply.volumes.boot.tools import Tools, run_tool
+from apply.volumes.boot.tools import LVM_FILES, Tools, run_tool
 from apply.volumes.boot.units import GeneratedUnits, Units
 from apply.volumes.inventory.reader import Inventory, describe_unread
 from apply.volumes.lvm import Lvm, needs_locks
@@ -67,7 +67,6 @@ from store.health.cells import AUDIT_FACTS, MULTIPATH_MAP, STORAGE
 from store.threads import run_in_thread, run_scan
 
 _SIMULATED = returns("the simulated host restores it from its LUN file")
-_LVM_FILES = ("/etc/lvm/lvm.conf", "/etc/lvm/lvmlocal.conf", "/etc/lvm/devices/system.devices", "/usr/sbin/lvm", HOSTNAME)
 
 
 class _Scan(NamedTuple):
@@ -210,7 +209,7 @@ class LayerReader:
             if host.access.is_real and os.geteuid():
                 raise UnavailableError("LVM shows its volume groups only to root", code=PROGRAM_FAILED)
             state = (scan.device_uuids, dead, self._published(NeededGroupFacts))
-            answer = await self._tools.ask("lvm", partial(_read_lvm, self._root), files=_LVM_FILES, state=state)
+            answer = await self._tools.ask("lvm", partial(_read_lvm, self._root), files=LVM_FILES, state=state)
         except UnavailableError as error:
             return LvmAnswer(error=error)
         return answer._replace(dead_luns=dead)

@@ -7,6 +7,7 @@ each new volume, so the group's flag alone is no fault.
 import os
 import re
 from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -27,6 +28,7 @@ from apply.tasks.storage_lock import read_storage_cfg_text, storage_lock_in
 from apply.volumes.activation.families import FAMILY_FIELDS, fragile_families
 from apply.volumes.activation.volume_list import read_list_basis
 from apply.volumes.boot.backing import Backings
+from apply.volumes.boot.tools import LVM_FILES, Tools
 from apply.volumes.inventory.reader import Inventory
 from apply.volumes.lvm import Lvm, needs_locks
 from apply.volumes.proxmox import is_shared_storage
@@ -37,7 +39,8 @@ from store.threads import run_in_thread
 MAX_LISTED_VOLUMES = 8
 """How many volumes one command changes. It must end well within the time of the storage lock."""
 _PROXMOX_VOLUME = re.compile(r"(?:snap_|del-)?(?:vm|base)-[0-9]+-")
-_PV_FIELDS = ("vg_name", "pv_uuid", "pv_major", "pv_minor", "vg_lock_type", "vg_systemid")
+_PV_FIELDS = ("vg_name", "vg_uuid", "vg_seqno", "pv_uuid", "pv_major", "pv_minor", "vg_lock_type", "vg_systemid")
+"""`vg_seqno` grows with each change of a group or its volumes, on any node. Without a change, the volumes are not listed again."""
 
 
 class SharedGroupReader:
@@ -78,6 +81,7 @@ class AutoactivationReader:
         self._host = host
         self._root = root_of(host)
         self._programs = host.access.programs.sibling()
+        self._tools = Tools(self._root, host.access.programs)
 
     async def read(self, requested: bool) -> AutoactivationFacts:
         """Return the current facts."""
@@ -93,6 +97,20 @@ class AutoactivationReader:
         luns = await run_in_thread(_luns_by_group, self._root, members)
         if not luns:
             return AutoactivationFacts()
+        self._tools.begin(requested=requested)
+        question = partial(self._read_groups, members, luns)
+        try:
+            groups = await self._tools.ask("lvm", question, files=LVM_FILES, state=(members, luns))
+        except UnavailableError:
+            self._tools.begin(requested=True)  # so that the next reading tries again
+            raise
+        return await self._with_basis(lvm, groups)
+
+    async def _read_groups(
+        self, members: Sequence[Mapping[str, str]], luns: Mapping[str, Collection[str]], programs: ProgramRunner
+    ) -> list[AutoactivatedGroup]:
+        """Return the groups on LUNs in which the boot activates a volume. Each report reads all LUNs."""
+        lvm = Lvm(programs, self._root)
         automatic = await lvm.volumes_at_boot()
         rows = await lvm.rows("lvs", FAMILY_FIELDS, "--readonly", only=())
         with_system_id = {row["vg_name"] for row in members if row["vg_systemid"]}
@@ -102,7 +120,7 @@ class AutoactivationReader:
             families, has_plain = fragile_families([row for row in rows if row["vg_name"] == name], volumes)
             if families or has_plain:
                 groups.append(AutoactivatedGroup(name, sorted(luns[name]), families, has_plain, name in with_system_id))
-        return await self._with_basis(lvm, groups)
+        return groups
 
     async def _with_basis(self, lvm: Lvm, groups: Sequence[AutoactivatedGroup]) -> AutoactivationFacts:
         """Return the facts with what a list that leaves out some families must keep, if that fits into the cell."""

@@ -56,6 +56,9 @@ class LvmHost(MountHost):
         super().__init__(root)
         self.volumes = [*PLAIN, *POOL]
         self.group = {"vg_name": "vg", "pv_uuid": "p", "pv_major": "253", "pv_minor": "0", "vg_lock_type": "", "vg_systemid": ""}
+        self.group |= {"vg_uuid": "g", "vg_seqno": "1"}
+        self.lvm_commands = []
+        self.failing_command = None
         self.write("sys/block/sda").joinpath("device").symlink_to(self.write("sys/devices/platform/host1/session1/target1:0:0/1:0:0:0"))
         self.change({"sys/dev/block/253:0": Path("sys/block/dm-0")})
 
@@ -63,6 +66,9 @@ class LvmHost(MountHost):
         return True
 
     async def run(self, program, command, *arguments, seconds):
+        self.lvm_commands.append(command)
+        if command == self.failing_command:
+            return ProgramOutput(5, "", "failed")
         if command in ("lvmconfig", "version"):
             return await super().run(program, command, *arguments, seconds=seconds)
         if command == "lvs":
@@ -142,6 +148,30 @@ async def test_a_node_is_not_told_to_leave_out_a_volume_that_it_mounts(host):
     evidence = cluster(n1=[*await host.report(), needs], n2=await host.report("pool", "before"))
     [step] = [warning.cure for warning in results(Warn, evidence) if "volume_list" in warning.cure]
     assert '["own", "vg/pool", "vg/thin"]' in step
+
+
+@pytest.mark.parametrize("change", ["request", "metadata", "group", "settings"])
+async def test_the_volumes_are_listed_again_only_after_a_change_or_a_request(host, change):
+    host.volumes = PLAIN
+    reader = AutoactivationReader(host.audit_host())
+    first = await reader.read(False)
+    host.lvm_commands.clear()
+    assert first.groups and await reader.read(False) == first and host.lvm_commands == ["pvs"]
+
+    host.volumes = []
+    host.group |= {"metadata": {"vg_seqno": "2"}, "group": {"vg_uuid": "h"}}.get(change, {})
+    if change == "settings":
+        host.change({"etc/lvm/lvmlocal.conf": "activation { auto_activation_volume_list = [] }"})
+    assert not (await reader.read(change == "request")).groups
+
+
+async def test_a_failed_list_of_volumes_is_tried_again(host):
+    reader = AutoactivationReader(host.audit_host())
+    host.failing_command = "lvs"
+    with pytest.raises(UnavailableError):
+        await reader.read(False)
+    host.failing_command = None
+    assert (await reader.read(False)).groups
 
 
 async def test_plain_volumes_get_a_note(host):
