@@ -106,16 +106,17 @@ def test_the_id_is_equal_on_all_nodes_and_the_start_stays():
         assert [(item["id"], item["since_before"]) for item in json.loads(on_n2)["problems"]] == [(dead["id"], False), (port["id"], False)]
 
 
-def test_a_name_takes_precedence_over_an_id_and_an_old_id_is_explained():
+def test_an_old_id_is_explained():
     with running() as night:
         night.fail("CT0.FC0")
         [problem] = problems(night)
         night.restore()
         ended = night.cluster.run("status", problem["id"], check=False)
         assert ended.returncode != 0 and "ended at" in ended.stderr and "audit" in ended.stderr
-        night.fail("CT0.FC0")
         night.cluster.run("lun", "set", LUN, f"alias={problem['id']}")
         assert night.json("status", problem["id"])["wwid"] == night.hosts.wwids[LUN]
+        night.fail("CT0.FC0")
+        assert night.json("status", problem["id"])["id"] == problem["id"], "only a current problem precedes a LUN of that name"
 
 
 def test_a_warning_against_restoring_the_paths_leads_the_problem():
