@@ -62,8 +62,8 @@ def any_of(type_: inspect.Type) -> st.SearchStrategy[Any]:
             return st.binary(min_size=least or 0, max_size=min(most or 40, 40))
         case inspect.IntType(ge=least, le=most):
             return st.integers(least, most)
-        case inspect.StrType():
-            return st.text(max_size=20)
+        case inspect.StrType(max_length=most):
+            return st.text(max_size=min(most or 20, 20))
         case inspect.BoolType():
             return st.booleans()
         case inspect.FloatType():
