@@ -5,7 +5,7 @@ disables the paths with another size (`nvme_update_ns_info`, `nvme_mpath_revalid
 
     gives no answer about a namespace
     reports a namespace smaller than its device, even one to which it has no path yet
-    reports a namespace larger, unless all live paths of that namespace will follow
+    reports a namespace larger, unless all live paths of that namespace will follow, including those that the scan adds
 """
 
 from collections.abc import Mapping
@@ -76,12 +76,14 @@ def unsafe_controllers(subsystem: Subsystem, answers: Answers, *, may_grow: bool
 
 
 def _stranding(subsystem: Subsystem, namespace: Namespace, sizes: Mapping[str, int], unsafe: Mapping[str, str]) -> dict[str, str]:
-    """Return the further controllers that would give a namespace a size which one of its live paths does not get."""
+    """Return the further controllers that would give a namespace a size which one of its live or new paths does not get."""
     reasons = {}
+    live = live_paths(subsystem, namespace)
+    paths = [*live, *(name for name in sizes if name not in live and name not in unsafe)]
     for name, size in sizes.items():
         if name in unsafe or size == namespace.size_bytes:
             continue
-        if left := [path for path in live_paths(subsystem, namespace) if path in unsafe or sizes.get(path, size) != size]:
+        if left := [path for path in paths if path in unsafe or sizes.get(path, size) != size]:
             reasons[name] = f"the scan would grow {_change(namespace, size)}, and disable its path through {left[0]}"
     return reasons
 

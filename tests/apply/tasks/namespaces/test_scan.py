@@ -27,6 +27,7 @@ def named_controllers(progress):
 @example(before=[[NEW, OLD], [0, OLD], [0, 0]], now=[[NEW, OLD], [OLD, OLD], [0, 0]], read_only=False, silent=set())
 @example(before=[[OLD, OLD], [OLD, OLD], [0, 0]], now=[[NEW, OLD], [OLD, OLD], [0, 0]], read_only=False, silent=set())
 @example(before=[[OLD, NEW], [OLD, NEW], [0, 0]], now=[[NEW, NEW], [NEW, OLD], [0, 0]], read_only=True, silent=set())
+@example(before=[[OLD, OLD], [OLD, 0], [OLD, 0]], now=[[OLD, NEW], [OLD, OLD], [OLD, OLD]], read_only=False, silent=set())
 def test_a_scan_does_no_harm(before, now, read_only, silent):
     with tempfile.TemporaryDirectory() as directory:
         host, nvme = nvme_host(Path(directory), controllers=3, namespaces=0, read_only=read_only)
