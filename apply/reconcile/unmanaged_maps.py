@@ -45,6 +45,8 @@ def with_preserved_names(desired: DesiredState, host: Observation, *, withholds:
         preserved = {} if host.accept_renames and not withholds else host.preserved
         taken = set(wanted_names(desired).values()) if preserved else ()
         names = {wwid: name for wwid, name in preserved.items() if wwid not in desired.allow_list and name not in taken}
+        if withholds:  # an unfinished teardown has removed the pinned defaults, but not the LUN's section
+            names |= {wwid: name for wwid, name in preserved.items() if wwid in host.saved_main.luns}
         return with_names_file(desired, names), {}
     retained = yield from probes.MAP_USERS(_names_lost_on_teardown(host))
     return with_names_file(desired, {wwid: name for wwid, (name, _) in retained.items()}), retained

@@ -96,15 +96,18 @@ def last_refusals(plan: Plan, renames: Sequence[Rename], verdicts: Mapping[str, 
 
 
 def _handover_errors(plan: Plan) -> Planning[list[Finding]]:
-    """Return an error for each alias of a removed LUN that would give a guest another disk. The old map need not exist.
+    """Return an error for each alias of a removed LUN whose map is in use, or that would give a guest another disk.
 
-    A retired LUN never returns, so its replacement may take the name.
+    For a guest, the old map need not exist. A retired LUN never returns, so its replacement may take the name.
     """
     verified = plan.host.saved_main.luns
     removed = sorted((plan.reassigned.keys() & verified.keys()) - plan.target.retired)
     removals = [Rename(wwid, verified[wwid].get("alias", wwid), "", is_quick=True) for wwid in removed]
     verdicts = yield from probes.RENAME_VERDICTS(removals)
     needed = {}
+    for wwid, user in plan.reassigned.items():  # the preflight misses these if the successor keeps its old name for now
+        if user and wwid in plan.snapshot.names:
+            needed[wwid] = KeptName(wwid, plan.snapshot.names[wwid], reason=sanitize(f"it is in use: {user}"))
     for removal in removals:
         if verdicts[removal.wwid].is_for_guests:
             needed[removal.wwid] = KeptName(removal.wwid, removal.old, reason=sanitize(verdicts[removal.wwid].obstacle))

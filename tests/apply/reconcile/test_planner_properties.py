@@ -91,6 +91,27 @@ def test_a_withheld_rename_does_not_happen_through_the_file_of_kept_names():
     assert host.after(host.plan(desired(Lun(A), digest="d1"), Mode.FORCED)).maps[A] == A
 
 
+def test_a_withheld_removal_keeps_the_name_that_an_unfinished_teardown_has_preserved():
+    waiting = replace(desired(digest="d1"), may_remove=False, waits=True)
+    history = [
+        Edit(desired(Lun(C), digest="d1"), {}, Mode.NORMAL),
+        Edit(desired(digest="d1"), {C: MOUNTED}, Mode.NORMAL),
+        Edit(waiting, {}, Mode.FORCED),
+    ]
+    *_, (host, _, plan) = applies(friendly_host(LUNS, set()), history)
+    assert plan.withheld and host.after(plan).maps == {C: C}
+
+
+def test_a_removed_map_in_use_keeps_its_alias_even_if_the_successor_cannot_take_it_yet():
+    history = [
+        Edit(desired(Lun(B, "y"), Lun(C, "z"), digest="d1"), {}, Mode.NORMAL),
+        Edit(desired(Lun(B, "z"), digest="d1"), {B: MOUNTED, C: OPEN}, Mode.NORMAL),
+    ]
+    *_, (_, _, plan) = applies(friendly_host(LUNS, set()), history)
+    [refusal] = plan.decision.refusals
+    assert (plan.decision.action, refusal.code) == (Action.REFUSE, "alias-conflict") and OPEN in refusal.message
+
+
 @thorough
 @given(hosts, histories)
 def test_no_map_in_use_is_removed_or_renamed_without_consent(first, history):
