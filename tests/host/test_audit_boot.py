@@ -23,6 +23,8 @@ SYSTEMCTL = "env -u SYSTEMD_UNIT_PATH systemctl --root=/"
 HOST_STATE = (
     # An idle udevd removes its own lock files from /run/udev/links. An event would still show in /run/udev/data.
     "find /etc /run /var /root /tmp /dev/disk /dev/mapper -xdev ! -path '/var/log/*' ! -path '/run/udev/links*' "
+    # Each of LVM's reports may create its directory of locks, and its hints.
+    "! -path /run/lock ! -path /run/lock/lvm ! -path /run/lvm ! -path /run/lvm/hints "
     "-printf '%p %s %T@ %m\\n' | sort; dmsetup table; "
     "dmsetup info -c -o name,events; cat /sys/class/iscsi_connection/*/local_port; pgrep -x 'multipathd|iscsid'"
 )
