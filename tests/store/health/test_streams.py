@@ -148,10 +148,17 @@ class StreamMachine(RuleBasedStateMachine):
         assert result in (MergeResult.TAKEN, MergeResult.BEAT, MergeResult.OLD, MergeResult.GAP)
         if held is not None and (before is None or held.head.heartbeat_position > before.heartbeat_position):
             assert result in (MergeResult.TAKEN, MergeResult.BEAT)
-            self.slack[to] = message.slack_ms + self.now - message.sent_ms
+            self.slack[to] = max(message.slack_ms + self.now - message.sent_ms, self.inherited_slack(to, before))
         if before is not None and held is not None:
             assert held.head.content >= before.content
             assert held.head.heartbeat_position >= before.heartbeat_position
+
+    def inherited_slack(self, holder: int, before: Head | None) -> int:
+        """Return by how much a new head may seem too young, because it never counts as older than the head `before` it."""
+        head = self.holders[holder].head
+        if before is None or before.epoch != head.epoch:
+            return 0
+        return max(0, self.slack[holder] - (self.interval_ms[head.heartbeat_position] - self.interval_ms[before.heartbeat_position]))
 
     @invariant()
     def copies_match_the_source(self) -> None:
@@ -168,6 +175,7 @@ class StreamMachine(RuleBasedStateMachine):
     def teardown(self) -> None:
         """Check that all holders converge once messages get through."""
         for position, held in enumerate(self.holders):
+            before = held.head if held else None
             base = held.head.content if held else None
             delta = self.source.stream.delta(base, self.now)
             if held is None or held.head.epoch < delta.head.epoch:
@@ -179,7 +187,8 @@ class StreamMachine(RuleBasedStateMachine):
             assert result in (MergeResult.TAKEN, MergeResult.BEAT, MergeResult.OLD)
             assert held.head == self.source.stream.head
             assert cell_states(held) == cell_states(self.source.stream)
-            assert held.age_ms(self.now) == self.source.stream.age_ms(self.now) or result is MergeResult.OLD
+            understated = self.source.stream.age_ms(self.now) - held.age_ms(self.now)
+            assert 0 <= understated <= self.inherited_slack(position, before) or result is MergeResult.OLD
 
 
 StreamMachine.TestCase.settings = settings(stateful_step_count=40)
