@@ -4,6 +4,7 @@ Subclasses provide the operations that depend on the type of host.
 """
 
 import json
+import re
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping
@@ -280,13 +281,14 @@ class AcceptanceScenario(ABC, Generic[N]):
             self.run(node, "conflicts", status=4)
             self.run(node, "lun", "set", self.lun_a, "comment=x", status=4)
         self.in_sync()
-        self._common_drop_in()
+        self._common_drop_in(except_keyword="no_path_retry")  # a map in use keeps its longer queueing during the conflict
         assert "comment" in self.n2.get(f"/v1/config/wwids/{self.lun_b}")["options"], "an edit of another LUN is lost"
         assert self.n1.get("/v1/config/defaults")["options"]["max-polling-interval"] == "3"
         self.run(self.n3, "resolve", key, "--take", "1")
         for node in self.nodes:
             self.wait(f"{node.name} shows no conflict", lambda node=node: self.conflicts(node) == [])
         self.in_sync()
+        self._common_drop_in()
         for viewer in self.nodes:
             for node in self.nodes:
                 self.sees(viewer, node.name, "online")
@@ -382,9 +384,11 @@ class AcceptanceScenario(ABC, Generic[N]):
         """Return the keys that have an unresolved conflict."""
         return [conflict["key"] for conflict in node.get("/v1/conflicts")["conflicts"]]
 
-    def _common_drop_in(self) -> str:
+    def _common_drop_in(self, except_keyword: str = "") -> str:
         """Return the main drop-in file without its header, and assert that it is identical on all nodes."""
         texts = {(self.drop_in(node, CONFIG_DROP_INS[0]) or "").partition("\n\n")[2] for node in self.nodes}
+        if except_keyword:
+            texts = {re.sub(rf"\t+{except_keyword} .*\n", "", text) for text in texts}
         assert len(texts) == 1, f"the nodes have different files: {texts}"
         return texts.pop()
 
