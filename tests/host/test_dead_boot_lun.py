@@ -168,7 +168,7 @@ def test_the_loss_of_the_boot_lun_is_reported_and_survived(booting):
         peer.run("defaults", "set", "learn-window=0", "no-path-retry=queue")
         host.run("join", "-", "--monitor", "--address", "10.91.0.1", stdin=peer.run("token", "create").out, seconds=180)
         start_receiver(host, peer)
-        replace_in_settings(host, 'mode = "monitor"', 'mode = "monitor"\nflap_failures = 100')  # the same paths fail in every situation
+        replace_in_settings(host, "\n[multipath]\n", "\n[multipath]\nflap_failures = 100\n")  # the same paths fail in every situation
         check_all_situations(host, peer, "monitor")
         replace_in_settings(host, 'mode = "monitor"', 'mode = "manage"')
         peer.run("lun", "add", ROOT_LUN)
