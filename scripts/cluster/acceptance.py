@@ -288,7 +288,7 @@ class AcceptanceScenario(ABC, Generic[N]):
         for node in self.nodes:
             self.wait(f"{node.name} shows no conflict", lambda node=node: self.conflicts(node) == [])
         self.in_sync()
-        self._common_drop_in()
+        self.wait("the nodes have the same file", lambda: len(self._drop_in_texts()) == 1)
         for viewer in self.nodes:
             for node in self.nodes:
                 self.sees(viewer, node.name, "online")
@@ -384,9 +384,13 @@ class AcceptanceScenario(ABC, Generic[N]):
         """Return the keys that have an unresolved conflict."""
         return [conflict["key"] for conflict in node.get("/v1/conflicts")["conflicts"]]
 
+    def _drop_in_texts(self) -> set[str]:
+        """Return the distinct main drop-in files of the nodes, without their headers."""
+        return {(self.drop_in(node, CONFIG_DROP_INS[0]) or "").partition("\n\n")[2] for node in self.nodes}
+
     def _common_drop_in(self, except_keyword: str = "") -> str:
         """Return the main drop-in file without its header, and assert that it is identical on all nodes."""
-        texts = {(self.drop_in(node, CONFIG_DROP_INS[0]) or "").partition("\n\n")[2] for node in self.nodes}
+        texts = self._drop_in_texts()
         if except_keyword:
             texts = {re.sub(rf"\t+{except_keyword} .*\n", "", text) for text in texts}
         assert len(texts) == 1, f"the nodes have different files: {texts}"
