@@ -181,8 +181,8 @@ class Bench:
                 write.dry_run = self._dry_run(wanted)
         last = _last_accepted(writes)
         if last.state == APPLIED:
+            last.dry_run = self._dry_run(stored)  # before the reads, because the disks refuse some of its commands
             last.host = self._outputs(_HOST)
-            last.dry_run = self._dry_run(stored)
         audit = self._fresh_audit()
         return Record(self._devices, writes, self._node.get("/v1/problems")["problems"], audit)
 
