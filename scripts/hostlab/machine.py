@@ -251,13 +251,16 @@ class Guest:
 class GuestHttp(http.client.HTTPConnection):
     """An HTTP connection to a unix socket in a guest."""
 
-    def __init__(self, guest: Guest, path: str, seconds: float = 20.0) -> None:
-        super().__init__("localhost", timeout=seconds)
+    SECONDS = 60.0
+    """The timeout. A write may wait for the checks of all nodes."""
+
+    def __init__(self, guest: Guest, path: str) -> None:
+        super().__init__("localhost", timeout=self.SECONDS)
         self._guest = guest
         self._path = path
 
     def connect(self) -> None:
-        self.sock = self._guest.pipe(self._path, self.timeout or 20.0)
+        self.sock = self._guest.pipe(self._path, self.SECONDS)
 
 
 def memory_directory(fallback: Path, mebibytes: int) -> Path:

@@ -98,7 +98,7 @@ class Node:
             data, request_headers["content-type"] = json.dumps(body).encode(), "application/json"
         reused = self._http is not None
         if self._http is None:
-            self._http = GuestHttp(self.guest, SOCKET, seconds=60)  # a write may wait for the checks of all nodes
+            self._http = GuestHttp(self.guest, SOCKET)
         try:
             self._http.request(method, path, data, request_headers)
             response = self._http.getresponse()
