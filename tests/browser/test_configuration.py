@@ -472,7 +472,8 @@ def test_concurrent_edits_from_two_browsers_are_both_preserved(nodes: list[Node]
 
 
 def test_editing_a_concurrently_removed_lun_requires_a_decision(nodes: list[Node], panel: Any) -> None:
-    page = panel(nodes[0], "luns", allowed=(STALE,))
+    gone = f"status of 404 .*/v1/luns/{LUN_B}$"  # the open form reloads its values, before or after the nodes have removed their maps
+    page = panel(nodes[0], "luns", allowed=(STALE, gone))
     page.get_by_role("button", name=f"Options of {LUN_B}").click()
     unfold(page)
     option(page, "comment").fill("keep me")

@@ -21,7 +21,7 @@ class Visit:
 
     def _on_console(self, message: ConsoleMessage) -> None:
         if message.type in ("error", "warning"):
-            self.errors.append(f"{message.type}: {message.text}")
+            self.errors.append(f"{message.type}: {message.text} at {message.location['url']}")
 
     def unexpected(self) -> list[str]:
         """Return the recorded errors that match no allowed pattern."""
