@@ -102,18 +102,25 @@ def fail(site: Site, watch: Watch, part: Part, *, removed: bool) -> None:
     site.wait_for_writes()
 
 
-def restore(site: Site, watch: Watch, part: Part) -> None:
-    """Start a part, and wait until its paths work and an alert about their return would have been sent."""
-    site.san.start(part.name)
+def restore(site: Site, watch: Watch, part: Part) -> list[str]:
+    """Start a part, and wait until its paths work and an alert about their return would have been sent.
+
+    Return the ports that came back long after the rest of the part, because the lab had to restart them.
+    """
+    restarted = site.san.start(part.name)
     watch.until("the paths are back", lambda: all(site.ready_paths(node) == PATHS for node in site.nodes))
     watch.until("no problem is left", lambda: not site.problems())
     watch.during(ALERT_SECONDS)
+    return restarted if len(restarted) < len(site.san.ports(part.name)) else []
 
 
-def assert_one_problem_and_one_incident(site: Site, watch: Watch, *, planned: bool) -> None:
+def assert_one_problem_and_one_incident(site: Site, watch: Watch, late_ports: list[str], *, planned: bool) -> None:
     for node in site.nodes:
         failures = watch.new_failures(node)
-        assert len(failures) == 1 and failures[0]["end"] and failures[0]["planned"] is planned, failures
+        assert all(failure["end"] and failure["planned"] is planned for failure in failures), failures
+        # A port that stays down after its controller has returned gets an incident of its own.
+        remainders = [failure for port in late_ports for failure in failures if site.name(port).replace(":", "") in failure["what"]]
+        assert len(remainders) == len(late_ports) == len(failures) - 1, failures
     # The links of a controller do not fail or return in the same instant, so two smaller parts can explain them for a moment.
     several = [problems for problems in watch.shown if len(problems) > 1]
     assert len(several) <= 2 * len(site.nodes) and all(item["code"] == "common-cause" for items in several for item in items), several
@@ -184,10 +191,10 @@ def test_a_planned_outage_sends_no_alert(site: Site, part: Part, removed: bool) 
     devices, watch = site.device_instances(site.n1), Watch(site)
     with maintenance(site, part):
         fail(site, watch, part, removed=removed)
-        restore(site, watch, part)
+        late_ports = restore(site, watch, part)
     assert len(site.device_instances(site.n1) - devices) == (part.paths if removed else 0)
     assert site.alerts() == []
-    assert_one_problem_and_one_incident(site, watch, planned=True)
+    assert_one_problem_and_one_incident(site, watch, late_ports, planned=True)
 
 
 @pytest.mark.parametrize(
@@ -199,12 +206,12 @@ def test_an_unplanned_outage_is_one_problem_and_one_incident(site: Site, part: P
     fail(site, watch, part, removed=removed)
     assert [alert["kind"] for alert in site.alerts()[:1]] == ["problem"]
     assert site.ok_to_stop(*part.others)["answer"] == "no"
-    restore(site, watch, part)
+    late_ports = restore(site, watch, part)
     watch.until("the alert is resolved", lambda: site.alerts()[-1]["kind"] == "resolved")
     alerts = site.alerts()
     print(*(f"{alert['time']} {alert['kind']}: {alert['subject']}" for alert in alerts), sep="\n")
     assert alerts[-1]["kind"] == "resolved" and all(len(alert["problems"]) <= 1 for alert in alerts), alerts
-    assert_one_problem_and_one_incident(site, watch, planned=False)
+    assert_one_problem_and_one_incident(site, watch, late_ports, planned=False)
 
 
 def test_a_lun_is_grown_while_it_is_written(site: Site) -> None:

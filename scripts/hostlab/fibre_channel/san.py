@@ -81,8 +81,8 @@ class FcSan:
             for host, net in self._switch_array_ports("stop", parts):
                 host.run(f"ip link set vec{int(net)} down")
 
-    def start(self, *parts: str) -> None:
-        """Undo `stop`. An array port to which no host logs in is restarted once, after a pause.
+    def start(self, *parts: str) -> list[str]:
+        """Undo `stop`. An array port to which no host logs in is restarted once, after a pause. Return those ports.
 
         Without a switch, a host that still remembers the port can ignore its return for ever.
         """
@@ -92,6 +92,7 @@ class FcSan:
             self._on_array("stop", *ignored)
             time.sleep(_FORGET_SECONDS)
             self._on_array("start", *ignored)
+        return ignored
 
     def cut(self, *parts: str) -> None:
         """Drop all frames of these ports."""
