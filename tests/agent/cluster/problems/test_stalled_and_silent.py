@@ -97,16 +97,20 @@ def test_a_real_agent_announces_an_orderly_stop_during_an_outage(tmp_path, reque
         write_luns(node)
     cluster.start()
     n1.run("lun", "add", LUN_A)
-    wait_for("a map", lambda: [lun["nodes"]["n2"]["state"] for lun in n1.get("/v1/status")["luns"]] == ["healthy"])
-    for path in ("sda", "sdb"):
-        n2.ask_host(f"fail path {path}")
+
+    def set_paths(action, state):
+        for path in ("sda", "sdb"):
+            n2.ask_host(f"{action} path {path}")
+        wait_for(state, lambda: [lun["nodes"]["n2"]["state"] for lun in n1.get("/v1/status")["luns"]] == [state])
 
     def silence_after(signum):
-        wait_for("the outage", lambda: n1.get("/v1/status")["luns"][0]["nodes"]["n2"]["state"] == "failed")
+        set_paths("reinstate", "healthy")  # n1 may still show the outage from the last report of the earlier run
+        set_paths("fail", "failed")
         n2.stop("agent", signum)
         found = wait_for("silence", lambda: [item for item in problems(n1.get("/v1/status")) if "reporter-offline" in item])
         return found[0][0], n1.run("check", "--lun", LUN_A, check=False).returncode
 
+    wait_for("a map", lambda: [lun["nodes"]["n2"]["state"] for lun in n1.get("/v1/status")["luns"]] == ["healthy"])
     assert silence_after(signal.SIGTERM) == ("warning", 3)
     n2.start_agent()
     assert silence_after(signal.SIGKILL) == ("error", 2)
