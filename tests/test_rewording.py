@@ -39,11 +39,6 @@ def test_the_mask_keeps_roles_commands_numbers_and_groups(one, other):
     assert masked(one) != masked(other)
 
 
-@pytest.mark.slow
-def test_no_code_depends_on_its_words():
-    assert main([REWORDED, "codes", "audit-host", "audit-mounts", "nodes"]) == 0
-
-
 @pytest.mark.nightly
 def test_no_scenario_depends_on_words():
     assert main([REWORDED]) == 0

@@ -5,10 +5,12 @@ The commands run on n1, which is also the array. A process that is named like QE
 
 from contextlib import contextmanager
 
+import pytest
+
 from scripts.cluster.nodes import wait_for
+from scripts.hostlab.image import RELEASES
 from scripts.hostlab.node import begin, each, wait_cells
 from scripts.hostlab.san import SharedArray, log_in, lun
-from tests.host.releases import on_both_releases
 
 IMAGE, INSIDE, POOL, REUSED, SUCCESSOR = map(lun, range(1, 6))
 ALIASES = {IMAGE: "image", INSIDE: "inside", POOL: "pool", REUSED: "reused"}
@@ -146,7 +148,8 @@ def leave_a_disk_that_has_taken_over_the_number(nodes, array):
         assert "another disk" in refused(n1, "lun", "resize", "pool", "--pvresize")
 
 
-@on_both_releases(nightly="trixie")
+@pytest.mark.nightly
+@pytest.mark.parametrize("release", RELEASES)
 def test_only_the_hosts_own_luns_are_written_to(guests, release):
     with guests("n1", "n2") as nodes:
         array = SharedArray(nodes[0].guest)

@@ -126,7 +126,7 @@ def test_the_trace_does_not_depend_on_set_order(churn: bool) -> None:
     assert len({simulated(hash_seed, *words)[-1] for hash_seed in ("1", "4")}) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_many_seeds_give_the_same_trace_with_any_number_of_workers() -> None:
     words = ("--seed", "1", "--seeds", "4", "--steps", "20")
     assert simulated("3", *words, "--jobs", "1")[-1] == simulated("4", *words, "--jobs", "2")[-1]
