@@ -55,7 +55,8 @@ def test_a_dash_means_none_and_never_unknown(open_altered: Any) -> None:
     expect(page.locator(".detail dd")).to_contain_text(["unknown", "unknown", "–"])
 
 
-@pytest.mark.parametrize("locale", ["de-DE", pytest.param("en-GB", marks=pytest.mark.nightly)])
+@pytest.mark.nightly
+@pytest.mark.parametrize("locale", ["de-DE", "en-GB"])
 def test_no_placeholder_is_cut_and_no_wwid_lacks_its_name(cluster: Any, visit: Any, locale: str) -> None:
     page = visit(cluster.nodes[0], locale=locale, allowed=("status of 4",)).page
     start_tour(page)

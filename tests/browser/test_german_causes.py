@@ -3,6 +3,7 @@
 import re
 from typing import Any
 
+import pytest
 from playwright.sync_api import expect
 
 from scripts.cluster.nodes import Cluster
@@ -16,6 +17,7 @@ DESCRIBE = """async (parts) => {
 }"""
 
 
+@pytest.mark.nightly
 def test_the_overview_the_audit_and_the_events_name_a_part_alike(site: tuple[Cluster, SimulatedSan], visit: Any) -> None:
     cluster, san = site
     page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page

@@ -44,6 +44,7 @@ def with_a_stop(route: Route) -> None:
     route.fulfill(json=route.fetch().json() | {"unobserved": [{"start": start, "end": end, "reason": "stopped", "message": ""}]})
 
 
+@pytest.mark.nightly
 def test_from_a_guest_to_the_incident_of_last_night(
     site: tuple[Cluster, SimulatedSan], visit: Any, accessible: Any, axe: Any, screenshot: Any
 ) -> None:

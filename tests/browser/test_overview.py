@@ -36,6 +36,7 @@ def as_an_old_installation(route: Route) -> None:
     route.fulfill(json=route.fetch().json() | {"unobserved": []})
 
 
+@pytest.mark.nightly
 def test_the_first_screen_shows_the_guest_without_a_disk_and_leads_to_the_failed_part(
     site: tuple[Cluster, SimulatedSan], visit: Any, axe: Any, accessible: Any, screenshot: Any
 ) -> None:
