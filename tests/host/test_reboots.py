@@ -17,6 +17,7 @@ from store.codes.storages import COPIED_LUN
 from tests.host.reboots.bench import STEPS, Bench, codes_of
 from tests.host.reboots.setup import Kind
 from tests.host.reboots.table import BOOTS, EVERYDAY
+from tests.host.releases import on_both_releases
 from tests.host.writing_tool import audit_with_writing_tool
 
 SECONDS = 180
@@ -32,8 +33,7 @@ def make_and_audit(bench, boot):
     return warnings
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize("release", RELEASES)
+@on_both_releases(nightly="bookworm")
 def test_the_audit_has_the_expected_warnings_and_cannot_write(booting):
     with booting("n1") as lab:
         bench = Bench(lab, EVERYDAY)
