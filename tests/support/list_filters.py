@@ -27,4 +27,5 @@ def assert_filters_work(node: Any) -> None:
         for option in ("--node", "--lun"):
             done = node.run(*command.split(), option, "n4", "--json", check=False)
             assert (done.returncode, done.stdout) == (1, "") and "n4" in done.stderr, (command, option)
-    assert "no node, LUN or guest is named 'n4'" in node.run("status", "n4", check=False).stderr
+    done = node.run("status", "n4", check=False)
+    assert done.returncode == 1 and "n4" in done.stderr

@@ -29,6 +29,7 @@ def node() -> Iterator[VirtualNode]:
 
 def test_filters_select_and_refuse_unknown_names(node: VirtualNode) -> None:
     assert_filters_work(node)
+    assert "no node, LUN or guest is named 'n4'" in node.run("status", "n4", check=False).stderr
     assert set(listed(node, "san ls --node n2", "parts", "node")) == {None, "n2"}
 
 
