@@ -28,8 +28,10 @@ _IN_IDS = (
 _ENGLISH = re.compile(
     r"(?<![\w`<|=-])(?:the|an?|is|are|was|has|have|no|not|cannot|of|to|on|with|its|it|and|or|for|from|does|run)(?![\w`>|=-])", re.IGNORECASE
 )
-_NO_MESSAGE = re.compile(r"\n|\b(?:SELECT|CREATE|INSERT|UPDATE|DELETE|REPLACE|AND)\b|^No such file|^for \w+ in .*; do |^import \w+, ")
-"""The content of a file, SQL, the C library's words, and programs for a shell or Python."""
+_NO_MESSAGE = re.compile(
+    r"\n|\b(?:SELECT|CREATE|INSERT|UPDATE|DELETE|REPLACE|AND)\b|^No such file|^Not Present$|^for \w+ in .*; do |^import \w+, "
+)
+"""The content of a file, SQL, the words of the C library and of the kernel, and programs for a shell or Python."""
 _PART = re.compile(r"(`)|\{[^{}\s]*\}|<\w+:|(?<![^\s(\"':])([A-Za-z][a-z]+)(?=[.,:;?)>\"']*(?:\s|$))")
 """Group 1 begins or ends a command, and group 2 is a plain word. The other alternatives skip a template's field, and the kind of a mark."""
 _SEARCHES = {"compile", "search", "match", "fullmatch", "sub", "findall", "finditer", "startswith", "endswith", "partition", "split"}
