@@ -19,7 +19,7 @@ from tests.support.configurations.model import NIGHTLY_SEEDS
 
 SEEDS = "PATHMESH_CONFIGURATION_SEEDS"
 TOOLS = {"bookworm": OLD, "trixie": NEW}
-SAMPLE = (1, 5, 15, 22)
+SAMPLE = (1, 2, 5, 8, 15, 21, 22, 23, 25, 26)
 """Seeds with few writes, among them a refusal, a rollback, friendly names, and a host whose checker the disks reject."""
 PLAIN_SEED = 1
 """A seed of the sample whose writes are all applied."""
