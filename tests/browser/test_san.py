@@ -28,7 +28,6 @@ def go(page: Page, panel: str) -> None:
     open_panel(page, panel.lower())
 
 
-@pytest.mark.nightly
 def test_an_array_port_fails_and_then_the_rest_of_the_san(
     site: tuple[Cluster, SimulatedSan], visit: Any, axe: Any, accessible: Any, screenshot: Any
 ) -> None:
