@@ -98,10 +98,13 @@ def test_a_real_agent_announces_an_orderly_stop_during_an_outage(tmp_path, reque
     cluster.start()
     n1.run("lun", "add", LUN_A)
 
+    def wait_for_state(state):
+        wait_for(state, lambda: [lun["nodes"]["n2"]["state"] for lun in n1.get("/v1/status")["luns"]] == [state])
+
     def set_paths(action, state):
         for path in ("sda", "sdb"):
             n2.ask_host(f"{action} path {path}")
-        wait_for(state, lambda: [lun["nodes"]["n2"]["state"] for lun in n1.get("/v1/status")["luns"]] == [state])
+        wait_for_state(state)
 
     def silence_after(signum):
         set_paths("reinstate", "healthy")  # n1 may still show the outage from the last report of the earlier run
@@ -110,7 +113,7 @@ def test_a_real_agent_announces_an_orderly_stop_during_an_outage(tmp_path, reque
         found = wait_for("silence", lambda: [item for item in problems(n1.get("/v1/status")) if "reporter-offline" in item])
         return found[0][0], n1.run("check", "--lun", LUN_A, check=False).returncode
 
-    wait_for("a map", lambda: [lun["nodes"]["n2"]["state"] for lun in n1.get("/v1/status")["luns"]] == ["healthy"])
+    wait_for_state("healthy")
     assert silence_after(signal.SIGTERM) == ("warning", 3)
     n2.start_agent()
     assert silence_after(signal.SIGKILL) == ("error", 2)
