@@ -67,6 +67,7 @@ RARE_RUNS = {
     "two concurrent deletions are compacted separately": RunPlan(403, thorough=True),
     "the last action retires a running node": RunPlan(177, thorough=True),
     "a node joins through a reverted node": RunPlan(465, churn=True, thorough=True),
+    "a clone's heartbeat is replaced by an earlier report of its original": RunPlan(2776, churn=True, thorough=True),
 }
 
 

@@ -136,7 +136,14 @@ class HealthChecks:
         now = self.world.now
         if (excess := stream.age_ms(machine.now(now)) - before.age_ms) > 0:
             self.fail(machine, f"a newer heartbeat of {stream.node} appears {excess} ms older than the one before it")
-        return now - self._heartbeat_times.get((before.head.actor, before.head.epoch, before.head.beat), now) - before.age_ms
+        sent_at = self._sent_at(before.head)
+        if stream.head.actor in self.forked:
+            # Two machines number their heads independently, so the higher head may be the earlier one. It still inherits the age.
+            sent_at = min(sent_at, self._sent_at(stream.head))
+        return now - sent_at - before.age_ms
+
+    def _sent_at(self, head: Head) -> int:
+        return self._heartbeat_times.get((head.actor, head.epoch, head.beat), self.world.now)
 
     def record_own_stream(self, machine: Machine) -> None:
         """Record any change to the machine's own stream. This is called after each event."""
