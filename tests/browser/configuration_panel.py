@@ -39,6 +39,30 @@ def saved(page: Page) -> None:
     expect(page.locator(".save-bar")).to_be_hidden()
 
 
+def field(page: Page, name: str) -> Locator:
+    """Return the container of an option, with its name, control, help and errors."""
+    return page.locator(".part:visible .option", has=page.get_by_label(name, exact=True))
+
+
+def agree(page: Page) -> None:
+    """Wait until the draft is saved, confirming the dialog if one appears."""
+    page.wait_for_selector(".save-bar[hidden], dialog[open]", state="attached")
+    if page.get_by_role("dialog").count():
+        page.get_by_role("dialog").get_by_role("button", name="Save").click()
+    saved(page)
+
+
+def unfold(page: Page) -> None:
+    """Show the options that are not set."""
+    folded = page.locator(".part:visible .more-options:not([open]) > summary:visible")
+    while folded.count():
+        folded.first.click()
+
+
+def newest(node: Node) -> Any:
+    return node.get("/v1/history?limit=1")["edits"][0]
+
+
 class Held:
     """Delays the dry run that precedes a save until the test releases it."""
 

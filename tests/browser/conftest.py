@@ -15,6 +15,7 @@ from scripts.cluster.san_sample import add_luns, label_ports
 from scripts.cluster.scenario import load_sample, write_sample_luns
 from tests.browser.axe import broken_rules, source
 from tests.browser.chromium import running_chromium
+from tests.browser.configuration_panel import go
 from tests.browser.sample import Sample, config_text
 from tests.browser.visit import Visit
 
@@ -60,6 +61,12 @@ def cluster(sample: Sample) -> Iterator[Cluster]:
     sample.settle()
     yield sample.cluster
     sample.restore()
+
+
+@pytest.fixture
+def nodes(cluster: Cluster) -> list[Node]:
+    """The cluster's nodes."""
+    return cluster.nodes
 
 
 @pytest.fixture
@@ -141,6 +148,18 @@ def visit(browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Calla
             page.unroute_all(behavior="ignoreErrors")  # pending requests must not fail the next test
         context.close()
     assert [error for made in visits for error in made.unexpected()] == []
+
+
+@pytest.fixture
+def panel(visit: Any) -> Callable[..., Page]:
+    """Return a function that opens a part of the Configuration panel on a node."""
+
+    def open_part(node: Node, part: str = "defaults", **more: Any) -> Page:
+        page: Page = visit(node, f"#/configuration?part={part}", **more).page
+        go(page, part)
+        return page
+
+    return open_part
 
 
 @pytest.fixture
