@@ -26,6 +26,10 @@ STEADY_MS = 20_000
 """This long after the last fault, no node may consider a running node offline."""
 
 
+def _heartbeat_id(head: Head) -> HeartbeatId:
+    return (head.actor, head.epoch, head.beat)
+
+
 class HeldHeartbeat(NamedTuple):
     """The newest heartbeat that a machine has of a stream, and the age that it shows for it."""
 
@@ -85,7 +89,7 @@ class HealthChecks:
             stream = streams.get(name)
             if stream is None:
                 continue
-            heartbeat = (stream.head.actor, stream.head.epoch, stream.head.beat)
+            heartbeat = _heartbeat_id(stream.head)
             sent_at = self._heartbeat_times.get(heartbeat)
             if sent_at is not None:
                 claims.append((name, heartbeat, self.world.now - sent_at - age))
@@ -121,7 +125,7 @@ class HealthChecks:
             inherited_error = self._check_not_older(machine, stream, before)
             if not stream.fresh:
                 continue
-            if (stream.head.actor, stream.head.epoch, stream.head.beat) != heartbeat:
+            if _heartbeat_id(stream.head) != heartbeat:
                 continue
             lag = now - self._heartbeat_times[heartbeat] - stream.age_ms(machine.now(now))
             allowed = max(max(0, sender_error) + now - frame.sent_ms, inherited_error)
@@ -143,7 +147,7 @@ class HealthChecks:
         return now - sent_at - before.age_ms
 
     def _sent_at(self, head: Head) -> int:
-        return self._heartbeat_times.get((head.actor, head.epoch, head.beat), self.world.now)
+        return self._heartbeat_times.get(_heartbeat_id(head), self.world.now)
 
     def record_own_stream(self, machine: Machine) -> None:
         """Record any change to the machine's own stream. This is called after each event."""
@@ -152,7 +156,7 @@ class HealthChecks:
         if head is self._observed[machine].own:
             return
         self._observed[machine].own = head
-        heartbeat = (head.actor, head.epoch, head.beat)
+        heartbeat = _heartbeat_id(head)
         self._heartbeat_times[heartbeat] = self.world.now
         position = (head.actor, head.epoch, head.seq)
         if position not in self._contents or machine.member.actor in self.forked:
@@ -218,6 +222,6 @@ class HealthChecks:
             for name, stream in engine.health.streams.items():
                 if name == machine.name or engine.freshness(name, local_now) is not Freshness.FRESH:
                     continue
-                sent_at = self._heartbeat_times.get((stream.head.actor, stream.head.epoch, stream.head.beat))
+                sent_at = self._heartbeat_times.get(_heartbeat_id(stream.head))
                 if sent_at is not None and now - sent_at > STALE_MS + self._observed[machine].lag.get(name, 0) + 5 and self.exhaustive:
                     self.fail(machine, f"{name} is shown as fresh {now - sent_at} ms after its last heartbeat")
