@@ -128,7 +128,7 @@ class SimulatedMap:
     registered: bool = False
     """Whether the daemon has the map's reservation key marked as registered. The keys themselves are not simulated."""
     rejected: bool = False
-    """Whether the last `reconfigure` rejected the map but could not remove it. Its `multipath` section is then ignored."""
+    """Whether the last `reconfigure` rejected the map or found no path of it, and could not remove it. Its own section is then ignored."""
 
     @property
     def paths(self) -> list[SimulatedPath]:

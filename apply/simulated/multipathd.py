@@ -217,8 +217,12 @@ class SimulatedDaemon:
         if not remaining and m.wwid not in self._open_wwids:
             self._destroy_map(m)
             return
+        if not remaining and m.options.flushes:
+            transitions.disable_queueing(m, self.now)
         transitions.load_table(m, remaining)
-        if remaining and path.usable:
+        if not remaining:
+            transitions.apply_retry(m, self.now, self.config.polling_interval)
+        elif path.usable:
             transitions.on_path_lost(m, self.now, self.config.polling_interval)
 
     def _plug(self, new: VisiblePaths) -> None:
@@ -243,9 +247,7 @@ class SimulatedDaemon:
         if m is not None:
             for path in paths:
                 path.map = m
-            transitions.load_table(m, self._paths_of(m))
-            if m.usable:
-                transitions.on_path_restored(m, self.now)
+            self._load_with_new_paths(m)
             return
         members = [p for p in self.paths.values() if p.lun.wwid == wwid]
         if self._qualifies_for_map(wwid, members, allowed):
@@ -253,6 +255,18 @@ class SimulatedDaemon:
             if m is not None:
                 self.maps[wwid] = m
                 self._add_to_allow_list([wwid])
+
+    def _load_with_new_paths(self, m: SimulatedMap) -> None:
+        """Reload a map that has gained a path device. The daemon selects its options again, and enables disabled queueing."""
+        paths = self._paths_of(m)
+        m.options = self._options_of(m, paths[0].lun)
+        m.queueing_disabled = False
+        has_timed_out = m.recovery is not None and m.recovery.expired
+        m.queueing = m.retry == "queue" or (m.retry.isdigit() and not has_timed_out)
+        transitions.load_table(m, paths)
+        if m.usable:
+            transitions.on_path_restored(m, self.now)
+        transitions.apply_retry(m, self.now, self.config.polling_interval)
 
     # Configuration
 
@@ -285,9 +299,11 @@ class SimulatedDaemon:
             if wwid in self._open_wwids:
                 log.warning("%s: map in use, unable to flush devmap", m.name)
                 self.maps[wwid] = m
-                if common_sectors(members.get(wwid, ())) is None:
-                    m.options = replace(m.options, no_path_retry="undef")
-                    m.rejected, m.queueing, m.recovery = True, False, None
+                if wwid not in members:
+                    transitions.forget_options(m)
+                elif common_sectors(members[wwid]) is None:
+                    transitions.forget_options(m)
+                    m.queueing = False
             else:
                 self._destroy_map(m)
         self._add_to_allow_list(self.maps)
@@ -487,7 +503,7 @@ class SimulatedDaemon:
         m = self.find_map(name)
         if m is None or not m.groups:
             return False
-        m.options = self._options_of(m)
+        m.options = self._options_of(m, m.paths[0].lun)
         m.queueing_disabled = False
         m.queueing = m.retry == "queue" or m.retry.isdigit()
         transitions.load_table(m, self._paths_of(m))
@@ -510,8 +526,7 @@ class SimulatedDaemon:
             transitions.load_table(m, self._paths_of(m))
         return True
 
-    def _options_of(self, m: SimulatedMap) -> MapOptions:
-        lun = m.paths[0].lun
+    def _options_of(self, m: SimulatedMap, lun: LunSpec) -> MapOptions:
         return self.config.for_map(replace(lun, wwid="") if m.rejected else lun)
 
     def set_queueing(self, name: str | None, *, enabled: bool) -> bool:

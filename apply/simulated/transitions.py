@@ -1,6 +1,7 @@
 """State transitions of one simulated map, in the kernel and the daemon: table loads, path failure and recovery, and timers."""
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from apply.simulated.maps import Recovery, SimulatedGroup, SimulatedMap, SimulatedPath, group_paths
 
@@ -96,6 +97,13 @@ def disable_queueing(m: SimulatedMap, now: float) -> None:
     m.recovery = None
     m.queueing_disabled = True
     m.queueing = False
+
+
+def forget_options(m: SimulatedMap) -> None:
+    """Leave a map unconfigured, as a `reconfigure` does that can neither build nor remove it. The kernel's flag stays, without a timer."""
+    m.options = replace(m.options, no_path_retry="undef", flushes=False)
+    m.rejected = True
+    m.recovery = None
 
 
 def advance_timers(m: SimulatedMap, now: float) -> None:

@@ -64,6 +64,8 @@ class MapOptions:
     features: tuple[str, ...]
     no_path_retry: str
     failback: str
+    flushes: bool
+    """Whether `flush_on_last_del` ends the queueing when the last path device is deleted, even if the map is in use."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +131,7 @@ class SimulatedConfig:
             features=tuple(w for w in features if w not in (QUEUE_IF_NO_PATH, RETAIN_HANDLER)),
             no_path_retry=retry,
             failback=pick("failback"),
+            flushes=pick("flush_on_last_del") in ("yes", "always"),
         )
 
     def for_path(self, lun: LunSpec) -> PathOptions:
