@@ -47,6 +47,9 @@ LIMITS: dict[str, Limit] = {
     "changed_luns": Limit(100, "LUNs", "LUNs with changed options that a response lists", "the rest are only counted"),
     "maps_noted": Limit(4096, "maps", "a map's state before an apply is recorded until it is restored", "further maps are not repaired"),
     "rejected_checkers": Limit(64, "checkers", "path checkers that a node does not try again for an array", "the oldest are forgotten"),
+    "built_in_values": Limit(
+        192, "values", "multipathd's built-in values for queueing that a node remembers", "the oldest count as unknown"
+    ),
     "portals_noted": Limit(
         4096, "portals", "portals that a node records as allowed for login", "portals that no storage logs in to are dropped"
     ),
@@ -288,6 +291,7 @@ LIMITS: dict[str, Limit] = {
     "kept_names": Limit(
         48, "maps", "the kept names in a node's apply cell", "the others are counted, and are found by the names of the node's maps"
     ),
+    "kept_queueing": Limit(48, "maps", "the maps that keep their queueing, in a node's apply cell", "the others are counted"),
     "local_values": Limit(
         128, "values", "the values from a host's own files in its apply cell, counted for each listed LUN", "the others are not shown"
     ),

@@ -22,6 +22,7 @@ from agent.cluster.view.exclusive_volumes import PeerVolumes
 from agent.host.hba_ports import host_ports
 from apply.files.host_paths import HostPaths
 from apply.health.identify_paths import identify_path
+from apply.host.cached_identity import CachedIdentities
 from apply.host.io_counters import KernelIoCounters
 from apply.host.names import host_names
 from apply.host.nvme_controllers import NvmeControllers, ask_simulated
@@ -126,6 +127,9 @@ class HostAccess:
             renames=HostRenameCheck(self.device_root, self.programs.sibling() if self.is_real else None, self.has_tools, read_guests),
             attached=guarded.attached_wwids,
             arriving=arriving,
+            blocked=self._blocked_devices,
+            udev_properties=CachedIdentities(self.sysfs).udev_properties,
+            guest_disks=read_guests,
             udev=self._udev(self.programs),
             facts=self.sysfs,
             sizes=_sysfs_of(self.guarded_root),  # not `self.sysfs`, whose cache of sizes the poll uses from another thread
@@ -134,6 +138,10 @@ class HostAccess:
             stale_paths=self._stale_path_errors,
             activation=self.task_host.activation,
         )
+
+    def _blocked_devices(self) -> Collection[str]:
+        self.sysfs.attached_disks()
+        return self.sysfs.interrupted_disks()
 
     @cached_property
     def task_host(self) -> TaskHost:

@@ -35,7 +35,7 @@ from apply.reconcile.backoff import Backoff
 from apply.reconcile.reconciler import Reconciler
 from gossip.engine import Engine
 from gossip.events import Publish
-from store.codes.host import CHECKER_REJECTED, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
+from store.codes.host import CHECKER_REJECTED, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING, WAITING_IO
 from store.document import OVERRIDES, TRIAL_KEY, is_config_key
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
@@ -154,7 +154,7 @@ class ApplyLoop:
         """Apply again immediately, regardless of the last outcome, and return the new outcome in the form of the apply cell.
 
         With `may_harm`, this one apply does not wait for maps that it would damage. `allow_removals` ends the wait of a node
-        whose configuration may be incomplete.
+        whose configuration may be incomplete, and that for a path or a new map (`apply.reconcile.harms.waits`).
         """
         while (may_harm or allow_removals) and self._completion is not None and not self._completion.done():
             await asyncio.shield(self._completion)  # an apply that is already under way would not be forced
@@ -240,6 +240,7 @@ class ApplyLoop:
                 wait = await self._apply_once()
             if self._state.outcome is not None and self._state.outcome.kept and self._reconciler.has_free_maps:
                 wait = min(wait, FREE_MAP_RECHECK_SECONDS)
+            wait = min(wait, self._reconciler.seconds_until_release)
 
     async def _debounce(self) -> None:
         """Report the apply as pending while waiting for further edits.
@@ -335,7 +336,7 @@ class ApplyLoop:
         if result.is_blocked or result.has_converged:
             self._backoff = self._backoff.succeeded(result.digest)
             return HOLD_RECHECK_SECONDS if result.is_blocked else DRIFT_CHECK_SECONDS
-        if outcome.errors and all(error.code == MAP_AT_RISK for error in outcome.errors):
+        if outcome.errors and all(error.code in (MAP_AT_RISK, WAITING_IO) for error in outcome.errors):
             return AT_RISK_RECHECK_SECONDS
         self._backoff = self._backoff.failed(result.digest)
         if outcome.state is ApplyState.TEARDOWN:  # not a failure: a device is in use and may be released at any time

@@ -1,6 +1,6 @@
 """The state that a configuration means for this host: its rendered files, its allow-list, and the LUNs that must stay."""
 
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection
 from functools import partial
 
 from agent.cluster.view.config_view import ConfigView
@@ -11,8 +11,9 @@ from apply.files.find_multipaths import FindMultipaths
 from apply.files.render import RenderCache, render_drop_ins
 from apply.multipathd.client import MultipathdError
 from apply.multipathd.facts import DaemonVersion
-from apply.reconcile.desired import DesiredState
+from apply.reconcile.desired import Choices, DesiredState
 from apply.syntax.effective_value import printed_values
+from apply.syntax.queueing import queueing_of
 from apply.syntax.reader import read_conf
 from apply.tasks.task import Operation, Task
 from store.document import DEFAULTS, OVERRIDES, WWID_PREFIX
@@ -99,8 +100,8 @@ class DesiredStateBuilder:
             retiring=frozenset(task.wwid for task in retirements) - model.enabled_wwids,
             dead=frozenset(task.wwid for task in retirements if task.operation is Operation.RETIRE_DEAD),
             retired=self._state.tasks.retired | self._state.tasks.retiring,
-            contested=contested_wwids(config),
-            contested_defaults=contested_defaults(config),
+            allows_removals=explicit,
+            choices=admins_choices(config),
         )
 
 
@@ -118,18 +119,13 @@ def retained_wwids(config: ConfigView) -> dict[str, str]:
     return reasons
 
 
-def contested_wwids(config: ConfigView) -> frozenset[str]:
-    """Return the LUNs whose queueing an open conflict may decide. A LUN's own value takes precedence over the shared sections."""
-    contested = {key.removeprefix(WWID_PREFIX) for key in config.conflicts if key.startswith(WWID_PREFIX)}
-    if DEFAULTS in config.conflicts or OVERRIDES in config.conflicts:
-        contested.update(wwid for wwid, lun in config.model.luns.items() if "no_path_retry" not in lun.options)
-    return frozenset(contested)
-
-
-def contested_defaults(config: ConfigView) -> tuple[Mapping[str, str], ...]:
-    """Return multipathd's `defaults` for each way to resolve the conflicts in the shared sections, or none without such a conflict."""
+def admins_choices(config: ConfigView) -> Choices:
+    """Return what an admin has chosen in a configuration, and what the winner of an open conflict decides instead."""
+    luns = frozenset(key.removeprefix(WWID_PREFIX) for key in config.conflicts if key.startswith(WWID_PREFIX))
     if DEFAULTS not in config.conflicts and OVERRIDES not in config.conflicts:
-        return ()
+        return Choices(config.model.luns, luns)
     defaults, overrides = (config.shared_versions[key] or [{}] for key in (DEFAULTS, OVERRIDES))
     replacing = [printed_values(*read_conf(version.get("text", "")).sections("defaults")) for version in overrides]
-    return tuple({name.replace("-", "_"): text for name, text in version.items()} | values for version in defaults for values in replacing)
+    versions = ({name.replace("-", "_"): text for name, text in version.items()} | values for version in defaults for values in replacing)
+    intervals = {queueing_of(version).interval for version in versions}
+    return Choices(config.model.luns, luns, is_shared_contested=True, is_interval_contested=len(intervals) > 1)

@@ -6,7 +6,7 @@ from agent.responses.host import ApplyEffectsJson, OwnRenderJson
 from apply.cells.published_finding import PublishedFinding
 from apply.files.dropins import DropIns
 from apply.files.host_paths import HostPaths
-from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, Rendered, keeping_overrides, render_diff
+from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, QUEUEING_DROP_IN, Rendered, keeping_overrides, render_diff
 from apply.reconcile.attempt import ApplyPreview
 from store.codes.finding import Finding
 from store.codes.finding_json import MessageJson
@@ -21,7 +21,8 @@ def preview_json(rendered: Rendered, preview: ApplyPreview, paths: HostPaths, mo
     rendered = keeping_overrides(rendered, preview.overrides)
     current = DropIns(paths.conf_dir, paths.backup_dir).installed()
     unchanged = {name: current[name] for name in preview.unchanged_files & current.keys() & rendered.files.keys()}
-    planned = {name: file for name, file in ((NAMES_DROP_IN, preview.friendly_names), (MAIN_DROP_IN, preview.main)) if file}
+    exceptions = {NAMES_DROP_IN: preview.friendly_names, MAIN_DROP_IN: preview.main, QUEUEING_DROP_IN: preview.queueing}
+    planned = {name: file for name, file in exceptions.items() if file}
     rendered = replace(rendered, files={**rendered.files, **planned, **unchanged})
     return {
         "files": {name: file.content.decode() for name, file in sorted(rendered.files.items())},

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from apply.cells.kept_queueing import KeptQueueing
 from apply.cells.local_values import LocalValue
 from apply.cells.map_names import KeptName
 from apply.cells.published_finding import PublishedFinding
@@ -21,7 +22,9 @@ from store.replica.clocks import Vector
 
 APPLY_ID = "config"
 APPLIED_CLOCK = "applied_clock"
-INTERNAL_FIELDS = frozenset({APPLIED_CLOCK, "kept", "kept_omitted", "local_values"})
+INTERNAL_FIELDS = frozenset(
+    {APPLIED_CLOCK, "kept", "kept_omitted", "kept_queueing", "kept_queueing_omitted", "local_values", "root_queueing"}
+)
 """The names of the fields that only nodes use. They are never shown to users."""
 BEHIND_SECONDS = 60.0
 """How long an apply may stay pending before the host is reported as behind."""
@@ -74,7 +77,9 @@ class ApplyOutcome(msgspec.Struct, frozen=True):
     `notes` are informational and are not errors. `added` and `removed` are the allow-list lines that this reconcile changed.
     `differing` has the WWIDs of configured maps that do not match their configuration. `keeps_names` is False in outcomes of the
     first released version, which refused changes that would rename unconfigured maps. `kept` has the maps whose rename waits, by WWID.
-    Unlike the notes, it and `local_values` outlast an attempt that could not examine the maps.
+    `kept_queueing` has those that keep their queueing. `root_queueing` has the seconds for which the host's own files let each map
+    below the root file system queue, or -1 for no limit. Unlike the notes, these three and `local_values` outlast an attempt that could
+    not examine the maps.
     """
 
     state: ApplyState
@@ -92,6 +97,8 @@ class ApplyOutcome(msgspec.Struct, frozen=True):
     keeps_names: bool = False
     kept: Mapping[str, KeptName] = {}
     local_values: tuple[LocalValue, ...] = ()
+    kept_queueing: Mapping[str, KeptQueueing] = {}
+    root_queueing: Mapping[str, int] = {}
 
 
 class ReportedError(PublishedFinding, frozen=True):
@@ -117,6 +124,10 @@ class ApplyDetail(Detail, frozen=True):
     kept_omitted: int | UnsetType = UNSET
     """The number of further maps whose rename waits."""
     local_values: Sequence[LocalValue] | UnsetType = UNSET
+    kept_queueing: Sequence[KeptQueueing] | UnsetType = UNSET
+    kept_queueing_omitted: int | UnsetType = UNSET
+    """The number of further maps that keep their queueing."""
+    root_queueing: Mapping[str, int] | UnsetType = UNSET
 
 
 def reported_clock(clock: Vector) -> Mapping[str, int]:
@@ -163,6 +174,8 @@ def _is_within_grace(error: ApplyError, now: float) -> bool:
 def outcome_detail(outcome: ApplyOutcome) -> ApplyDetail:
     """Convert the outcome to the detail that its cell reports."""
     kept = sorted(outcome.kept.values(), key=lambda item: (not item.needed_by, item.wwid))[: limit("kept_names")]
+    queueing = sorted(outcome.kept_queueing.values(), key=lambda item: (item.wwid not in outcome.root_queueing, item.wwid))
+    listed = queueing[: limit("kept_queueing")]
     return ApplyDetail(
         state=outcome.state.value,
         desired=outcome.desired,
@@ -174,6 +187,9 @@ def outcome_detail(outcome: ApplyOutcome) -> ApplyDetail:
         kept=kept or UNSET,
         kept_omitted=len(outcome.kept) - len(kept) or UNSET,
         local_values=list(outcome.local_values) or UNSET,
+        kept_queueing=listed or UNSET,
+        kept_queueing_omitted=len(queueing) - len(listed) or UNSET,
+        root_queueing=outcome.root_queueing or UNSET,
     )
 
 

@@ -6,6 +6,7 @@ therefore rejected. If concurrent edits create one, the option named in the prob
 
 from collections.abc import Iterator, Mapping
 
+from apply.syntax.queueing import DEFAULT_POLLING_INTERVAL
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS
@@ -22,7 +23,6 @@ _CONFLICTING = frozenset({"prio", "prio-args", *MARGINAL, *SAN_PATH_ERR})
 PRIO_NEEDS_ARGS = frozenset({"weightedpath", "path_latency", "datacore", "iet"})
 DEV_LOSS_WITHOUT_FAST_FAIL = 600
 """The longest dev_loss_tmo, in seconds, that the kernel accepts while fast_io_fail_tmo is off."""
-DEFAULT_POLLING_INTERVAL = 5
 
 
 def check_option_conflicts(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> list[Finding]:

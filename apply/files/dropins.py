@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
-from apply.files.render import DROP_IN_NAMES, RenderedFile
+from apply.files.render import DROP_IN_NAMES, PROTECTING_DROP_INS, RenderedFile
 from store import atomic_file
 from store.codes.host import WRITE_FAILED
 from store.errors import UnavailableError
@@ -106,7 +106,7 @@ class DropIns:
     def restore(self, files: Mapping[str, RenderedFile]) -> None:
         """Durably install `files` and remove the other drop-ins. Raise WriteFailed on failure."""
         present = self.installed()
-        for name in DROP_IN_NAMES:
+        for name in dict.fromkeys((*PROTECTING_DROP_INS, *DROP_IN_NAMES)):
             if name in files and files[name] != present.get(name):
                 self.install(name, files[name], lambda _: None)
         for name in reversed(DROP_IN_NAMES):  # the friendly names go last: without them, the main file would rename those maps

@@ -27,7 +27,7 @@ from apply.files.header import MARKER
 from apply.files.host_paths import HostPaths, read_or_empty
 from apply.files.main_file import read_main_file
 from apply.files.render import FIND_MULTIPATHS, MAIN_DROP_IN
-from apply.syntax.reader import read_conf
+from apply.syntax.reader import Statement, read_conf
 
 _CANONICAL = {
     **dict.fromkeys(("no", "off", "0"), "no"),
@@ -93,9 +93,17 @@ def host_value(files: Mapping[str, str]) -> tuple[str, str]:
     return "", ""
 
 
+def needs_allow_list(mode: str, paths: int) -> bool:
+    """Return whether a LUN with this many paths gets a map only if it is in the allow-list, given the value of `find_multipaths`."""
+    return mode == "strict" or (mode not in ("no", "off", "greedy") and paths == 1)
+
+
 def _value_in(text: str) -> str:
-    if FIND_MULTIPATHS not in text:
-        return ""
-    statements = (child for section in read_conf(text).sections("defaults") for child in section.children)
+    return value_of(read_conf(text)) if FIND_MULTIPATHS in text else ""
+
+
+def value_of(root: Statement) -> str:
+    """Return the canonical value that these sections set, or an empty string."""
+    statements = (child for section in root.sections("defaults") for child in section.children)
     values = [_CANONICAL[child.value] for child in statements if child.keyword == FIND_MULTIPATHS and child.value in _CANONICAL]
     return values[-1] if values else ""

@@ -44,6 +44,11 @@ class MainFile:
         named = {wwid: {**self.luns[wwid], "alias": name} for wwid, name in names.items() if name != wwid}
         return replace(self, luns={**self.without_aliases(names).luns, **named})
 
+    def with_values(self, values: Mapping[str, Mapping[str, str]]) -> "MainFile":
+        """Return a copy in which the LUNs' sections have these values, by WWID and keyword. A LUN without a section does not get one."""
+        changed = {wwid: {**self.luns[wwid], **section} for wwid, section in values.items() if wwid in self.luns}
+        return replace(self, luns={**self.luns, **changed}) if changed else self
+
     def text(self, cache: PerKeyCache[Mapping[str, str], str] | None = None) -> str:
         """Return the text of the file, without the header. `cache` is a cache of `lun_section_text`."""
         lines = _section("defaults", self.defaults, "") if self.defaults else []

@@ -47,6 +47,7 @@ if TYPE_CHECKING:
 MAIN_DROP_IN = "90-pathmesh.conf"
 OVERRIDES_DROP_IN = "95-pathmesh-overrides.conf"
 NAMES_DROP_IN = "00-pathmesh-names.conf"
+QUEUEING_DROP_IN = "zz-pathmesh-queueing.conf"
 FIND_MULTIPATHS = "find_multipaths"
 _EMPTY: Mapping[str, str] = MappingProxyType({})
 _LunSection = tuple[Mapping[str, str], tuple[Finding, ...]]
@@ -231,8 +232,10 @@ def _supported_options(
     return result
 
 
-DROP_IN_NAMES = (NAMES_DROP_IN, MAIN_DROP_IN, OVERRIDES_DROP_IN)
-"""All managed files in conf.d, in the order in which multipathd reads them. `friendly_names` renders the first."""
+DROP_IN_NAMES = (NAMES_DROP_IN, MAIN_DROP_IN, OVERRIDES_DROP_IN, QUEUEING_DROP_IN)
+"""All managed files in conf.d, in the order in which multipathd reads them. `friendly_names` and `queueing_file` render the outer two."""
+PROTECTING_DROP_INS = (NAMES_DROP_IN, QUEUEING_DROP_IN)
+"""The files that protect maps from the others. They are installed first, because any program can make multipathd read the files."""
 
 
 def sha256(content: bytes) -> str:

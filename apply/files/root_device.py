@@ -51,12 +51,18 @@ def root_wwid(root: Path) -> str:
 
 def boots_from_map(root: Path) -> bool:
     """Return whether a file system that the host boots with lies on a multipath map."""
-    devices = _mounted_devices(root, _BOOT_MOUNTS)
+    return bool(maps_below(root, _BOOT_MOUNTS))
+
+
+def maps_below(root: Path, mount_points: Collection[str]) -> frozenset[str]:
+    """Return the WWIDs of the maps on which these file systems lie, through any layers."""
+    wwids: set[str] = set()
+    devices = _mounted_devices(root, mount_points)
     for _ in range(_MAX_STACK_DEPTH):
-        if any(disks.dm_uuid(root / "sys", name).startswith(disks.MAP_PREFIX) for name in devices):
-            return True
+        uuids = (disks.dm_uuid(root / "sys", name) for name in devices)
+        wwids.update(uuid.removeprefix(disks.MAP_PREFIX) for uuid in uuids if uuid.startswith(disks.MAP_PREFIX))
         devices = {whole_disk(below) for name in devices for below in disks.below(root / "sys", name)}
-    return False
+    return frozenset(wwids)
 
 
 def _mounted_devices(root: Path, mount_points: Collection[str]) -> set[str]:

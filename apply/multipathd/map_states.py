@@ -9,7 +9,8 @@ from sys import intern
 from typing import NamedTuple
 
 from apply.memo import PerKeyCache
-from apply.multipathd.topology import QUEUE_FEATURE, parse_size_bytes, sanitize
+from apply.multipathd.topology import parse_size_bytes, sanitize
+from apply.syntax.queueing import QUEUE_FEATURE
 
 MAP_STATES_COMMAND = 'show maps raw format "%w|%d|%S|%Q|%N|%3|%r|%f|%n"'
 """The name comes last because it may contain the separator."""

@@ -21,6 +21,7 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 import msgspec
 
 from apply.syntax.effective_value import array_settings, effective_lun_settings
+from apply.syntax.queueing import QUEUE_FEATURE
 from apply.syntax.reader import Statement
 from store.text_decoding import replace_unprintable
 
@@ -179,7 +180,6 @@ class Topology:
 
 _PATH_FIELDS = 7
 """The number of fields in a line of the reply to `PATHS_COMMAND`."""
-QUEUE_FEATURE = "queue_if_no_path"
 _NO_CHECKER = frozenset({"", "(null)", "undef", "[undef]"})
 NO_VALUE = "##"
 """The placeholder that the daemon prints if a map has no path to take a value from."""
@@ -447,6 +447,12 @@ class DaemonSnapshot:
             return (*mpath.device, mpath.revision)
         lun = self.lun_paths.get(wwid)
         return (lun.vendor, lun.product, "") if lun else ("", "", "")
+
+    @cached_property
+    def arrays(self) -> Mapping[tuple[str, str, str], str]:
+        """The vendor, product and revision of each kind of array that has maps, with the WWID of one of them."""
+        samples = {(mpath.vend, mpath.prod, mpath.rev): wwid for wwid, mpath in self.maps.items()}
+        return {self.array_of(wwid): wwid for wwid in samples.values()}
 
     def loaded_settings(self, wwid: str) -> dict[str, str]:
         """Return the settings that the loaded configuration gives a LUN, including those of its array and the defaults."""

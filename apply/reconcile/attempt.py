@@ -13,6 +13,7 @@ from apply.files.render import (
     MAIN_DROP_IN,
     NAMES_DROP_IN,
     OVERRIDES_DROP_IN,
+    QUEUEING_DROP_IN,
     RenderedFile,
     hashes_of,
     is_managed,
@@ -21,7 +22,7 @@ from apply.files.render import (
 from apply.reconcile.desired import DesiredState
 from apply.reconcile.journal import MAX_KNOWN_HASHES, Journal, JournalState
 from apply.reconcile.overridden import needs_restart
-from apply.reconcile.plan import Plan, Pruning
+from apply.reconcile.plan import Keeping, Plan, Pruning
 from apply.reconcile.verify import RESTART_NOTE, VerifyResult, truncate_errors
 from store.codes.finding import Finding
 from store.codes.host import INTERNAL, PRUNE_DEFERRED
@@ -35,6 +36,7 @@ class Attempt:
     - `pruning`: the result of the latest look at the users of the unwanted lines.
     - `added`, `removed`: the allow-list lines that were changed.
     - `is_in_effect`: multipathd was verified with the desired files, which stay even if a setting or a LUN has an error.
+    - `keeping`: the queueing that maps keep with the desired or the restored files, once either are on disk.
     """
 
     plan: Final[Plan]
@@ -46,6 +48,7 @@ class Attempt:
     changed: bool = False
     has_reconfigured: bool = False
     is_in_effect: bool = False
+    keeping: Keeping | None = None
 
     @classmethod
     def of(cls, plan: Plan) -> "Attempt":
@@ -131,9 +134,10 @@ def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> Ap
         notes.append(RESTART_NOTE)
     attempt.notes = list(dict.fromkeys(notes))
     attempt.is_in_effect = True
+    attempt.keeping = plan.keeping
     errors = [*findings.errors, *deferred_map_errors(plan)]
     state = ApplyState.FAILED if errors else ApplyState.IN_SYNC
-    if plan.target.empty and attempt.postponed and not findings.errors:
+    if plan.target.empty and (attempt.postponed or plan.keeping.kept) and not findings.errors:
         state = ApplyState.TEARDOWN
     applied = not findings.broken and not findings.overridden
     return final_outcome(attempt, state, [*errors, *attempt.postponed], now, applied=applied)
@@ -149,6 +153,8 @@ def final_outcome(attempt: Attempt, state: ApplyState, errors: Collection[Findin
     kept = dict(plan.naming.kept) if plan.has_examined_maps else outcome.kept
     if state is not ApplyState.IN_SYNC:  # a rename that was due may not have happened
         kept = {**{wwid: item for wwid, item in outcome.kept.items() if wwid in plan.naming.renames}, **kept}
+    if (keeping := attempt.keeping) is not None:
+        outcome = msgspec.structs.replace(outcome, kept_queueing=dict(keeping.kept), root_queueing=dict(keeping.root_seconds))
     return msgspec.structs.replace(outcome, added=attempt.added, removed=attempt.removed, changed=attempt.changed, kept=kept)
 
 
@@ -176,6 +182,8 @@ def next_outcome(
         keeps_names=True,
         kept=last.kept,
         local_values=last.local_values,
+        kept_queueing=last.kept_queueing,
+        root_queueing=last.root_queueing,
     )
 
 
@@ -191,8 +199,9 @@ class ApplyPreview:
     - `refused`: the reasons why nothing would be written.
     - `daemon`: False if multipathd was unreachable, so that nothing is known about maps.
     - `kept_names`: the names in use that stay although their LUNs are no longer configured, by WWID.
-    - `main`: the main file, if it keeps the sections of such LUNs, or the old name or queueing of a configured one.
+    - `main`: the main file, if it keeps the sections of such LUNs, or the old name of a configured one.
     - `friendly_names`: the file with the names of maps that were never configured.
+    - `queueing`: the file with the queueing that maps keep.
     - `unchanged_files`: the managed files that stay unchanged, even if their headers are outdated.
     - `overrides`: the last verified overrides file.
     """
@@ -208,6 +217,7 @@ class ApplyPreview:
     kept_names: Mapping[str, str] = field(default_factory=dict)
     main: RenderedFile | None = None
     friendly_names: RenderedFile | None = None
+    queueing: RenderedFile | None = None
     unchanged_files: frozenset[str] = frozenset()
     overrides: RenderedFile | None = None
 
@@ -217,19 +227,20 @@ def build_preview(plan: Plan, refused: Sequence[Finding]) -> ApplyPreview:
     live, names, rendered = plan.live, plan.names, plan.target.rendered
     present, visible = (live.names, live.lun_paths) if live is not None else ({}, {})
     renames = plan.naming.renames
-    name_notes = [item.to_finding() for item in plan.naming.kept.values()]
+    notes = [*(item.to_finding() for item in plan.naming.kept.values()), *(item.to_finding() for item in plan.keeping.kept.values())]
     return ApplyPreview(
         append=tuple(sorted({*plan.changes.append, *plan.unmanaged_wwids})),
         disable=plan.pruning.ready,
-        deferred=(*Attempt.of(plan).postponed, *deferred_map_errors(plan), *name_notes, *plan.longer_queueing.values()),
+        deferred=(*Attempt.of(plan).postponed, *deferred_map_errors(plan), *notes),
         renamed={wwid: (item.old, item.new) for wwid, item in renames.items() if wwid in names and wwid in present and item.new},
         made=tuple(wwid for wwid in sorted(plan.expected_names) if wwid in visible and wwid not in present),
         released=tuple(wwid for wwid in plan.pruning.ready if wwid in present and not plan.target.find_multipaths.maps_every_lun),
         refused=tuple(refused),
         daemon=live is not None,
         kept_names={wwid: name for wwid, (name, _) in plan.retained_names.items() if wwid in rendered.main.luns} | plan.retiring_names,
-        main=plan.main if plan.retained_names or plan.retiring_names or plan.naming.kept or plan.longer_queueing or plan.queueing else None,
+        main=plan.main if plan.retained_names or plan.retiring_names or plan.naming.kept else None,
         friendly_names=rendered.files.get(NAMES_DROP_IN),
+        queueing=rendered.files.get(QUEUEING_DROP_IN),
         unchanged_files=frozenset(rendered.files.keys() - plan.changes.install.keys()),
         overrides=plan.host.saved.get(OVERRIDES_DROP_IN),
     )

@@ -6,11 +6,13 @@ inside a file.
 """
 
 import enum
+import math
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 import msgspec
 
+from apply.config.model import Lun
 from apply.files.allow_list import AllowList
 from apply.files.find_multipaths import FindMultipaths
 from apply.files.friendly_names import aliases_in, names_in_drop_in
@@ -20,6 +22,7 @@ from apply.files.render import (
     DROP_IN_NAMES,
     MAIN_DROP_IN,
     NAMES_DROP_IN,
+    PROTECTING_DROP_INS,
     Rendered,
     RenderedFile,
     hashes_of,
@@ -28,9 +31,38 @@ from apply.files.render import (
     sha256,
 )
 from apply.reconcile.journal import JournalState
+from apply.syntax.queueing import RETRIES, retry_count
 from store.codes.finding import Finding
 from store.document import changed_keys, keys_not_in
 from store.errors import PathmeshError, abbreviate_list
+
+
+@dataclass(frozen=True)
+class Choices:
+    """Which values an admin has chosen. The rendered files do not show that, because a LUN's section also has the defaults.
+
+    `contested_luns` are the LUNs whose own sections are in conflict. `is_shared_contested` means that the defaults or the overrides are,
+    and `is_interval_contested` that their versions differ in the polling interval.
+    """
+
+    luns: Mapping[str, Lun] = field(default_factory=dict)
+    contested_luns: frozenset[str] = frozenset()
+    is_shared_contested: bool = False
+    is_interval_contested: bool = False
+
+    def own_options(self, wwid: str) -> Mapping[str, str]:
+        """Return the options that an admin has set for this LUN alone, by keyword."""
+        lun = self.luns.get(wwid)
+        return lun.options if lun is not None and lun.enabled else {}
+
+    def is_contested(self, wwid: str) -> bool:
+        """Return whether an open conflict may decide the queueing of a map, whether or not its LUN is configured."""
+        if wwid in self.contested_luns:
+            return True
+        own = self.own_options(wwid).get(RETRIES)
+        if own is None:
+            return self.is_shared_contested
+        return self.is_interval_contested and retry_count(own) not in (0, math.inf)
 
 
 @dataclass(frozen=True)
@@ -45,12 +77,11 @@ class DesiredState:
     - `error`: why the multipath-tools version could not be determined. Nothing is written if it is set.
     - `rendering`: renders the configuration again with the map names (by WWID) that must stay. Without it, no name stays.
     - `may_harm`: set by `apply --now --force`. The apply then does not wait for maps that it would damage.
+    - `allows_removals`: set by `apply --now --allow-removals` (see `apply.reconcile.harms.waits`).
     - `find_multipaths`: the choice with which the files were rendered.
     - `retiring`: the LUNs that a task is removing from this host. Their lines and sections stay, and no error reports that.
     - `dead`: the retiring LUNs whose queueing must stay off once it is off.
     - `retired`: the LUNs that a task has removed from this host. They are meant to have no map, even if their paths are back.
-    - `contested`: the LUNs whose `no_path_retry` an open conflict may decide.
-    - `contested_defaults`: the `defaults` that an open conflict may lead to. Their polling interval concerns every LUN.
     - `deferred_maps`: the configured LUNs that must not enter the allow-list yet, each with the error that says why.
     - `waits`: the configuration may lack what the host has, even after the node has caught up. Renames and shorter queueing then
       need an admin's consent too (`apply.reconcile.waiting`). `may_remove` is False.
@@ -66,12 +97,12 @@ class DesiredState:
     error: PathmeshError | None = None
     rendering: Callable[[Mapping[str, str]], Rendered] | None = None
     may_harm: bool = False
+    allows_removals: bool = False
     find_multipaths: FindMultipaths = field(default_factory=FindMultipaths)
     retiring: frozenset[str] = frozenset()
     dead: frozenset[str] = frozenset()
     retired: frozenset[str] = frozenset()
-    contested: frozenset[str] = frozenset()
-    contested_defaults: tuple[Mapping[str, str], ...] = ()
+    choices: Choices = field(default_factory=Choices)
     deferred_maps: Mapping[str, Finding] = field(default_factory=dict)
     waits: bool = False
 
@@ -111,6 +142,11 @@ class Changes:
         return bool(self.install or self.remove or self.append)
 
 
+def with_files(desired: DesiredState, files: Mapping[str, RenderedFile]) -> DesiredState:
+    """Return the desired state with these files, which have the same main file and overrides."""
+    return replace(desired, rendered=replace(desired.rendered, files=files))
+
+
 def ignore_header_changes(desired: DesiredState, files: Mapping[str, bytes], records: JournalState) -> DesiredState:
     """Return the desired state, but keep the current content of managed files in which only the header would change.
 
@@ -122,7 +158,7 @@ def ignore_header_changes(desired: DesiredState, files: Mapping[str, bytes], rec
         else file
         for name, file in desired.rendered.files.items()
     }
-    return replace(desired, rendered=replace(desired.rendered, files=wanted))
+    return with_files(desired, wanted)
 
 
 def find_changes(desired: DesiredState, files: Mapping[str, bytes], allowed: AllowList, records: JournalState) -> Changes:
@@ -136,7 +172,7 @@ def find_changes(desired: DesiredState, files: Mapping[str, bytes], allowed: All
     loses = _removes_settings(
         read_main_file(files.get(MAIN_DROP_IN, b"").decode("utf-8", "replace")), desired.rendered.main, desired.allow_list
     )
-    removes = bool({*remove} - {NAMES_DROP_IN}) or newer or loses or bool(desired.empty and (remove or unwanted))
+    removes = bool({*remove} - {*PROTECTING_DROP_INS}) or newer or loses or bool(desired.empty and (remove or unwanted))
     removal_hold = PlanHold.IGNORANT if removes and not desired.may_remove else PlanHold.NOTHING
     return Changes(
         install,
@@ -153,10 +189,10 @@ def _install_order(wanted: Mapping[str, RenderedFile], files: Mapping[str, bytes
     """Return the install order.
 
     The friendly-names file comes first if it gains names, because the other files take those names away. It comes last if it loses
-    names, because the other files assign the new ones.
+    names, because the other files assign the new ones. The kept queueing precedes the files that would shorten it.
     """
     gains = names_in_drop_in(wanted).keys() - aliases_in(files.get(NAMES_DROP_IN, b"").decode("utf-8", "replace")).keys()
-    return sorted(wanted, key=lambda name: (name == NAMES_DROP_IN and not gains, name))
+    return sorted(wanted, key=lambda name: (name == NAMES_DROP_IN and not gains, name not in PROTECTING_DROP_INS, name))
 
 
 def with_unrecorded_files(records: JournalState, backups: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile]) -> JournalState:

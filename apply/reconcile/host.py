@@ -1,6 +1,6 @@
 """The reconciler's access to the host, apart from multipathd and its files."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 
 from apply.host.path_facts import PathFacts
@@ -9,6 +9,7 @@ from apply.reconcile.maps.missing import DirectUse, MapCheck
 from apply.reconcile.maps.reconfigure_guard import KernelSizes, StalePathCheck
 from apply.volumes.activation.guard import ActivationGuard
 from apply.volumes.in_use import UsageCheck
+from apply.volumes.names.guests import GuestDisks
 from apply.volumes.names.model import Rename, RenameCheck
 
 
@@ -27,6 +28,10 @@ class ReconcileHost:
     """Returns the WWIDs that the kernel has."""
     arriving: Callable[[], Collection[str]] = frozenset
     """Returns the WWIDs with devices that are still on their way into a map (see `apply.health.arrivals`)."""
+    blocked: Callable[[], Collection[str]]
+    """Returns the path devices that carry no I/O, although multipathd may not know that yet (see `apply.health.classify`)."""
+    udev_properties: Callable[[str], Mapping[str, str]]
+    guest_disks: Callable[[], Awaitable[GuestDisks]]
     udev: UdevNotifier
     facts: PathFacts
     sizes: KernelSizes

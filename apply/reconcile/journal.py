@@ -11,6 +11,7 @@ the rest of the previous content is unchanged.
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 import msgspec
 
@@ -79,6 +80,16 @@ class Journal(msgspec.Struct, frozen=True):
     checkers: Mapping[str, CheckerTrial] = {}
 
 
+class BuiltInValue(NamedTuple):
+    """A value of the `device` entry with these patterns that no file has set (see `apply.reconcile.harms.built_in`). It is stored."""
+
+    vendor: str | None
+    product: str | None
+    revision: str | None
+    keyword: str
+    value: str
+
+
 class CommittedFiles(msgspec.Struct, frozen=True):
     """The last verified state: the hash of each managed file, and a fingerprint of all multipath configuration files.
 
@@ -88,6 +99,7 @@ class CommittedFiles(msgspec.Struct, frozen=True):
     hashes: Mapping[str, str] = {}
     fingerprint: str = ""
     restart_pid: int = 0
+    built_in: tuple[BuiltInValue, ...] = ()
 
 
 class OwnedLine(msgspec.Struct, frozen=True):

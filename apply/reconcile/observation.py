@@ -1,17 +1,28 @@
 """The state of a host from which an apply is planned."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 from types import MappingProxyType
 from typing import NamedTuple
 
+from apply.cells.kept_queueing import Cause
 from apply.files.allow_list import AllowList
 from apply.files.friendly_names import aliases_in, names_in_drop_in
 from apply.files.host_paths import in_reading_order
 from apply.files.main_file import MainFile, read_main_file
-from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, is_managed, rendered_text, texts_of
+from apply.files.queueing_file import KeptValues, kept_values
+from apply.files.render import (
+    MAIN_DROP_IN,
+    NAMES_DROP_IN,
+    OVERRIDES_DROP_IN,
+    QUEUEING_DROP_IN,
+    RenderedFile,
+    is_managed,
+    rendered_text,
+    texts_of,
+)
 from apply.reconcile.desired import rollback_files
 from apply.reconcile.journal import JournalState
 from apply.syntax.reader import Statement, read_conf
@@ -40,6 +51,10 @@ class Observation:
     - `bindings`: the text of `bindings_file`, or "" if it cannot be read.
     - `accept_renames`: the node's setting that allows the pinned defaults to rename or drop unmanaged maps.
     - `mirror_error`: why the ownership file could not be written, or "".
+    - `fingerprint`: the hash of all of multipathd's files, as in `CommittedFiles`.
+    - `root_maps`: the WWIDs of the maps below the root file system.
+    - `rejected_maps`: the WWIDs of the maps that the last `reconfigure` could not rebuild (see `LastReconfigure`).
+    - `working_since`: since when the maps that keep their queueing have had a working path, by WWID.
     """
 
     node: str
@@ -50,9 +65,14 @@ class Observation:
     foreign: Mapping[str, str]
     bindings: str
     bindings_file: Path
+    allow_list_file: Path
     conf_dir: Path
     accept_renames: bool
     mirror_error: str
+    fingerprint: str
+    root_maps: frozenset[str]
+    rejected_maps: Collection[str]
+    working_since: Mapping[str, float]
     timers: FreeTimers
     now: float
 
@@ -82,11 +102,26 @@ class Observation:
 
         After an interrupted attempt, the file on disk may have names that were recorded only then and that multipathd no longer reports.
         """
-        file = self.installed.get(NAMES_DROP_IN)
-        managed = file is not None and is_managed(file.content, self.records.known_hashes(NAMES_DROP_IN))
-        names = names_in_drop_in(self.saved) | (names_in_drop_in(self.installed) if managed else {})
+        names = names_in_drop_in(self.saved) | (names_in_drop_in(self.installed) if self._has_managed(NAMES_DROP_IN) else {})
         elsewhere = aliases_in(*(text for text in self.foreign.values() if any(key in text or names[key] in text for key in names)))
         return {wwid: name for wwid, name in names.items() if wwid not in elsewhere and name not in elsewhere.values()}
+
+    @cached_property
+    def kept_values(self) -> KeptValues:
+        """The values that maps keep. After an interrupted attempt, the file on disk may be newer than the verified one."""
+        if self._has_managed(QUEUEING_DROP_IN):
+            return kept_values(self.installed)
+        is_foreign = self.saved.get(QUEUEING_DROP_IN) == self.installed.get(QUEUEING_DROP_IN)
+        return {} if is_foreign else kept_values(self.saved)
+
+    @cached_property
+    def kept_by_outage(self) -> frozenset[str]:
+        """The maps that keep their values because of an outage, or may do so because the cause was not recorded."""
+        last = self.records.outcome.kept_queueing if self.records.outcome else {}
+        return frozenset(wwid for wwid in self.kept_values if wwid not in last or last[wwid].cause == Cause.OUTAGE)
+
+    def _has_managed(self, name: str) -> bool:
+        return name in self.installed and is_managed(self.installed[name].content, self.records.known_hashes(name))
 
     @property
     def has_foreign_settings(self) -> bool:

@@ -1,18 +1,22 @@
 """The plan of one apply: the files, the allow-list lines, the refusals and the notes. `apply.reconcile.planner` makes it."""
 
 import enum
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from types import MappingProxyType
 from typing import NamedTuple
 
+from apply.cells.kept_queueing import KeptQueueing
 from apply.cells.map_names import KeptName
 from apply.files.header import with_body
+from apply.files.main_file import MainFile
+from apply.files.queueing_file import kept_values
 from apply.files.render import MAIN_DROP_IN, RenderedFile, hashes_of
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.desired import Changes, DesiredState, find_changes, ignore_header_changes, names_to_free
 from apply.reconcile.observation import FreeTimers, Observation
+from apply.reconcile.wanted_state import WantedState
 from apply.volumes.names.model import Rename
 from store.codes.finding import Finding
 from store.document import keys_not_in
@@ -27,7 +31,6 @@ class Mode(enum.Enum):
 
     NORMAL = enum.auto()
     FORCED = enum.auto()
-    DRY_RUN = enum.auto()
 
 
 class Action(enum.Enum):
@@ -45,12 +48,16 @@ class Action(enum.Enum):
 
 
 class Decision(NamedTuple):
-    """The action, and the `refusals` or the `error` that lead to it. `sacrificed` are the maps that a forced write may damage."""
+    """The action, and the `refusals` or the `error` that lead to it.
+
+    `sacrificed` are the maps that a forced write may damage. `side_effects` are the notes about harms that a `reconfigure` accepts.
+    """
 
     action: Action = Action.WRITE
     refusals: tuple[Finding, ...] = ()
     error: PathmeshError | None = None
     sacrificed: frozenset[str] = frozenset()
+    side_effects: tuple[Finding, ...] = ()
 
 
 class Pruning(NamedTuple):
@@ -69,9 +76,20 @@ class Naming(NamedTuple):
     timers: FreeTimers | None = None
 
 
+class Keeping(NamedTuple):
+    """The maps that keep their queueing, and since when those whose outage is ending have had a working path. All is by WWID.
+
+    `root_seconds` is the `root_queueing` of the outcome.
+    """
+
+    kept: Mapping[str, KeptQueueing] = MappingProxyType({})
+    working_since: Mapping[str, float] = MappingProxyType({})
+    root_seconds: Mapping[str, int] = MappingProxyType({})
+
+
 @dataclass(frozen=True)
 class Plan:
-    """The result of planning. Only `changes.install` and `freeing_main` reach the managed files, or `host.saved` in a rollback.
+    """The result of planning. Only `changes.install` and `freeing_main` reach the managed files, or the result of `plan_rollback`.
 
     - `target`: the desired state with the exceptions that this host needs now. `changes` are its differences from the `host`.
     - `names`: the map names that the target gives to its LUNs, by WWID.
@@ -81,8 +99,7 @@ class Plan:
     - `live`: the daemon's state, or None if it was not read.
     - `lines_to_withdraw`: the deferred maps whose managed lines must leave the allow-list before a `reconfigure`.
     - `unmanaged_wwids`: never-configured maps that get an unmanaged line in the allow-list.
-    - `queueing`: the LUNs that retain their `no_path_retry` for now, by WWID.
-    - `longer_queueing`: the note about each LUN that retains its `no_path_retry` because of a conflict, by WWID.
+    - `reloads`: multipathd must read its files again, although no managed one changes.
     """
 
     target: DesiredState
@@ -99,8 +116,8 @@ class Plan:
     lines_to_withdraw: tuple[str, ...] = ()
     unmanaged_wwids: tuple[str, ...] = ()
     naming: Naming = field(default_factory=Naming)
-    queueing: Mapping[str, str] = field(default_factory=dict)
-    longer_queueing: Mapping[str, Finding] = field(default_factory=dict)
+    keeping: Keeping = field(default_factory=Keeping)
+    reloads: bool = False
     decision: Decision = field(default_factory=Decision)
 
     def with_target(self, target: DesiredState) -> "Plan":
@@ -147,6 +164,29 @@ class Plan:
         """The LUNs whose map names Pathmesh controls."""
         return self.target.allow_list.union(self.host.records.owned, self.retained_names, self.retiring_names)
 
+    @property
+    def main_in_effect(self) -> MainFile:
+        """The settings of the wanted main file, with the values that its LUNs keep."""
+        return self.target.rendered.main.with_values(kept_values(self.target.rendered.files))
+
+    def wanted_state(self, attached: Collection[str], arriving: Collection[str] = ()) -> WantedState:
+        """Return the state that must be in effect, apart from what the journal of an attempt adds."""
+        return WantedState(
+            main=self.main_in_effect,
+            names=self.expected_names,
+            overrides=self.target.rendered.overrides,
+            allow_list=str(self.host.allow_list_file),
+            attached=attached,
+            arriving=arriving,
+            local_files=self.host.foreign,
+        )
+
+    @property
+    def allowed_after(self) -> frozenset[str]:
+        """The allow-list at the first `reconfigure`. Only a teardown removes its lines before that."""
+        allowed = self.host.allowed.active.union(self.changes.append, self.unmanaged_wwids).difference(self.lines_to_withdraw)
+        return allowed.difference(self.pruning.ready) if self.target.empty else allowed
+
     @cached_property
     def to_free(self) -> frozenset[str]:
         """The LUNs whose maps must release their names before other LUNs can get them."""
@@ -176,7 +216,7 @@ class Plan:
     def must_reconfigure(self) -> bool:
         """Whether the daemon must reread its files, because of this plan's writes or those of an interrupted attempt."""
         records = self.host.records
-        return self.changes.has_changes or records.journal is not None or bool(records.pruning) or self.must_free_names
+        return self.changes.has_changes or self.reloads or records.journal is not None or bool(records.pruning) or self.must_free_names
 
     @property
     def reconfigures(self) -> bool:

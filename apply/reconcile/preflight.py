@@ -23,7 +23,6 @@ from apply.health.identify_paths import scsi_protocols
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map
 from apply.reconcile import probes
 from apply.reconcile.desired import abbreviate_names
-from apply.reconcile.maps.unread_rules import unread_rule_errors
 from apply.reconcile.names.prediction import generated_names
 from apply.reconcile.overridden import friendly_name_error
 from apply.reconcile.plan import Plan
@@ -44,8 +43,6 @@ def preflight_errors(plan: Plan) -> Planning[list[Finding]]:
         errors += hidden_by_overrides(live, plan.managed, plan.host.saved_overrides, plan.target.rendered.overrides, others)
     if plan.main is not None and not plan.target.empty:
         errors += yield from lost_names(plan)
-    if plan.reconfigures and plan.host.has_foreign_settings:
-        errors += yield from unread_rule_errors(plan)
     return errors + (yield from probes.REGISTERED_KEYS(plan))
 
 

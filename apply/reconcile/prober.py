@@ -1,6 +1,6 @@
 """The answers of this host to the planner's probes (`apply.reconcile.probes`)."""
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -16,11 +16,11 @@ from apply.reconcile.maps.missing import MissingMaps
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.registrations import ReservationKeys, check_reservation_keys
 from apply.reconcile.observation import Observation
-from apply.reconcile.plan import Decision, Mode, Plan, UsedMaps
+from apply.reconcile.plan import Plan, UsedMaps
 from apply.reconcile.preflight import conflict_error
 from apply.reconcile.probes import Answer, Planning, Probe
 from apply.volumes.boot.entries import read_entries
-from apply.volumes.in_use import entry_with_name
+from apply.volumes.in_use import entry_with_name, refers_to_lun
 from apply.volumes.inventory.reader import describe_unread
 from store.codes.finding import Finding, finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
@@ -30,15 +30,20 @@ from store.threads import run_in_thread
 
 
 class Prober:
-    """The answers of one host. Only `RESUMED_SNAPSHOT` may change anything, and a dry run does not ask for it."""
+    """The answers of one host."""
 
     def __init__(self, paths: HostPaths, host: ReconcileHost, daemon: DaemonControl, guard: MapGuard, missing: MissingMaps) -> None:
-        self._in_use = host.in_use
+        self._host = host
         self._daemon = daemon
-        self._guard = guard
         self._readers: Mapping[Probe[Any, Any], Callable[[Any], Awaitable[Any]]] = {
             probes.SNAPSHOT: self._snapshot,
-            probes.RESUMED_SNAPSHOT: self._resumed_snapshot,
+            probes.MAP_STATES: lambda _: guard.snapshot(),
+            probes.STALE_PATHS: lambda subject: guard.maps_with_stale_paths(*subject),
+            probes.BLOCKED_DEVICES: lambda _: run_in_thread(host.blocked),
+            probes.UDEV_PROPERTIES: lambda devices: run_in_thread(lambda: {device: host.udev_properties(device) for device in devices}),
+            probes.KERNEL_LUNS: self._kernel_luns,
+            probes.GUESTS_OF_LUNS: self._guests_of_luns,
+            probes.OPEN_PATHS: host.open_paths,
             probes.MAP_USERS: self._map_users,
             probes.NEW_MAP_ERRORS: missing.deferred,
             probes.PATH_USERS: host.renames.users_of_paths,
@@ -49,7 +54,6 @@ class Prober:
             probes.OTHER_DEVICES: lambda names: run_in_thread(other_devices, paths, names),
             probes.BOOT_NAMES: lambda names: run_in_thread(check_boot_names, paths.root, names),
             probes.REGISTERED_KEYS: self._registered_keys,
-            probes.RECONFIGURE_RISKS: self._risks,
         }
 
     async def run(self, planning: Planning[Answer]) -> Answer:
@@ -64,32 +68,27 @@ class Prober:
             except PathmeshError as error:
                 proceed = partial(planning.throw, overload_or(error).detached())
 
-    async def _snapshot(self, _: Observation) -> DaemonSnapshot | UnavailableError:
+    async def _snapshot(self, _: Observation) -> DaemonSnapshot | PathmeshError:
         try:
             return await self._daemon.read()
         except MultipathdError as error:
-            return error.detached()
+            return overload_or(error).detached()
 
-    async def _resumed_snapshot(self, _: Observation) -> DaemonSnapshot:
-        await self._guard.resume()
-        return await self._daemon.read()
+    async def _kernel_luns(self, _: Observation) -> tuple[Collection[str], Collection[str]]:
+        return await run_in_thread(self._host.attached), self._host.arriving()
+
+    async def _guests_of_luns(self, names: Mapping[str, str]) -> dict[str, str]:
+        disks = (await self._host.guest_disks()).disks
+        return {wwid: disk.guest for wwid, name in names.items() for disk in disks if refers_to_lun(disk.path, wwid, name)}
 
     async def _map_users(self, names: Mapping[str, str]) -> UsedMaps:
-        return {wwid: (name, use) for wwid, name in names.items() if (use := await self._in_use.reason(wwid, name))}
+        return {wwid: (name, use) for wwid, name in names.items() if (use := await self._host.in_use.reason(wwid, name))}
 
     async def _registered_keys(self, plan: Plan) -> list[Finding]:
         wanted = plan.target.rendered
         before = ReservationKeys(plan.host.saved_main, plan.host.saved_overrides.merged("defaults"))
         after = ReservationKeys(wanted.main, wanted.overrides.merged("defaults"))
         return await check_reservation_keys(before, after, plan.snapshot, self._daemon.ask)
-
-    async def _risks(self, plan: Plan) -> Decision:
-        try:
-            return await self._guard.check(plan)
-        except MultipathdError:
-            if plan.mode is not Mode.DRY_RUN:
-                raise
-            return Decision()
 
 
 def overload_or(error: PathmeshError) -> PathmeshError:

@@ -10,6 +10,8 @@ A dry run ends after the second step. The planner asks for the daemon's state an
 """
 
 import asyncio
+import contextlib
+import math
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import islice
@@ -17,14 +19,15 @@ from itertools import islice
 import msgspec
 
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, merge_error_history
+from apply.cells.kept_queueing import queueing_notes
 from apply.cells.local_values import local_value_findings
 from apply.files.allow_list_file import read_allow_list
 from apply.files.dropins import DropIns, FailpointHook
 from apply.files.generated import owner_of
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
-from apply.memo import PerKeyCache
-from apply.multipathd.client import AgentOverloaded
+from apply.files.root_device import maps_below
+from apply.multipathd.client import AgentOverloaded, MultipathdError
 from apply.multipathd.control import DaemonControl, ReconfigurePending
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.allow_list_ownership import AllowListOwnership
@@ -34,26 +37,27 @@ from apply.reconcile.desired import (
     PlanHold,
     with_unrecorded_files,
 )
+from apply.reconcile.harms.comparison import RECOVERY_SECONDS
 from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
-from apply.reconcile.maps import queued_io
 from apply.reconcile.maps.checkers import selected_rejections
 from apply.reconcile.maps.local_values import find_local_values
 from apply.reconcile.maps.missing import MissingMaps
-from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk, NamesAtRisk
+from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.maps.side_effects import is_undone
 from apply.reconcile.maps.unlisted_luns import find_multipaths_notes
 from apply.reconcile.names.rename_log import RenameLog
 from apply.reconcile.observation import FreeTimers, Observation
 from apply.reconcile.plan import Action, Decision, Mode, Plan
-from apply.reconcile.planner import plan_apply
+from apply.reconcile.planner import plan_apply, with_facts_to_show
 from apply.reconcile.preflight import (
+    friendly_name_errors,
     repeated_refusal,
 )
 from apply.reconcile.prober import Prober, overload_or
-from apply.reconcile.steps import ReconcileSteps
+from apply.reconcile.steps import MapsAtRisk, PlanOutdated, ReconcileSteps
 from apply.reconcile.transaction import ApplyTransaction
 from apply.reconcile.verify import MAX_APPLY_ERRORS, truncate_errors
 from store.codes.finding import Finding, finding
@@ -62,6 +66,7 @@ from store.codes.host import (
     MAP_AT_RISK,
     MAP_CHANGED,
     MAP_HARMED,
+    WAITING_IO,
     WWID_CREATE_FAILED,
 )
 from store.errors import MonitorModeError, PathmeshError
@@ -104,7 +109,7 @@ class Reconciler:
         self._store = JournalStore(records, OwnershipFile(paths.ownership_file, paths.machine_id))
         self._ownership = AllowListOwnership(paths.wwids, self._store, clock, failpoint)
         self._dropins = DropIns(paths.conf_dir, paths.backup_dir)
-        self._guard = MapGuard(self._daemon, records, host.in_use, host.sizes, clock, host.node, host.stale_paths, host.activation)
+        self._guard = MapGuard(self._daemon, records, host.sizes, clock, host.stale_paths, host.activation)
         self._rename_log = RenameLog(host.on_rename)
         self._repairer = MapRepairer(self._daemon, records, host.facts, self._guard)
         missing = MissingMaps(self._daemon, self._guard, host.direct_use, [host.open_paths, host.activation.proven], host.node)
@@ -113,10 +118,11 @@ class Reconciler:
             paths, self._dropins, self._store, self._ownership, daemon, self._guard, self._prober, self._rename_log, host, clock, failpoint
         )
         self._transaction = ApplyTransaction(
-            paths, self._store, self._ownership, self._steps, self._repairer, self._guard, missing, host.in_use, clock, failpoint
+            paths, self._store, self._ownership, self._steps, self._repairer, self._guard, missing, clock, failpoint
         )
         self._timers = FreeTimers()
-        self._queued_io_cache = PerKeyCache(queued_io.may_have_queued_io)
+        self._working_since: Mapping[str, float] = {}
+        self._planned_at = 0.0
         self._lock = asyncio.Lock()
         self.file_owners: Mapping[str, str] = {}
         """The programs that may overwrite the host's own multipath files, by path, as of the last attempt."""
@@ -169,6 +175,7 @@ class Reconciler:
             self.needs_no_consent = False
             try:
                 records = await self._ownership.recover()
+                await self._resume()
                 plan, outcome = await self._apply(desired, records, Mode.FORCED if force else Mode.NORMAL)
                 side_effects = await self._guard.finish(plan)
                 outcome = self._with_drift(plan, outcome, *await self._repairer.repair(plan))
@@ -186,45 +193,65 @@ class Reconciler:
 
     async def preview(self, desired: DesiredState) -> ApplyPreview:
         """Return what `converge` would do now, without changing anything. Raises PathmeshError if host files cannot be read."""
-        host = await run_in_thread(self._observe, await self._store.load())
-        plan = await self._prober.run(plan_apply(desired, host, Mode.DRY_RUN, self._queued_io_cache))
-        if plan.decision.error is not None:
-            raise plan.decision.error.detached()
-        if plan.decision.action is not Action.HOLD:
-            return build_preview(plan, plan.decision.refusals)
-        held = self._held_outcome(Attempt.of(plan))
-        return build_preview(plan, [error.to_finding() for error in (*held.errors, *held.notes)])
+        host = await run_in_thread(self._observe, await self._store.load(), await self._guard.rejected())
+        plan = await self._prober.run(plan_apply(desired, host, Mode.NORMAL))
+        error = plan.decision.error
+        if error is not None and not isinstance(error, MultipathdError):
+            raise error.detached()
+        plan = await self._prober.run(with_facts_to_show(plan))
+        return build_preview(plan, await run_in_thread(self._reasons_to_show, plan))
+
+    def _reasons_to_show(self, plan: Plan) -> Sequence[Finding]:
+        """Return the errors of the plan's outcome, as far as they are known before a write."""
+        last = plan.host.records.outcome
+        match plan.decision.action:
+            case Action.HOLD:
+                held = self._held_outcome(Attempt.of(plan))
+                return [error.to_finding() for error in (*held.errors, *held.notes)]
+            case Action.REPEAT_REFUSAL if last is not None:
+                return [error.to_finding() for error in repeated_refusal(last).errors]
+            case Action.WRITE | Action.VERIFY:
+                return friendly_name_errors(plan)
+        return plan.decision.refusals
+
+    async def _resume(self) -> None:
+        with contextlib.suppress(MultipathdError):  # the plan decides what an unreachable daemon means
+            await self._guard.resume()
 
     async def _apply(
         self, desired: DesiredState, records: JournalState, mode: Mode, *, may_repeat: bool = True
     ) -> tuple[Plan, ApplyOutcome]:
         """Observe, plan and execute."""
-        host = await run_in_thread(self._observe, records)
+        host = await run_in_thread(self._observe, records, await self._guard.rejected())
         self.file_owners = {path: owner for path, text in host.foreign.items() if (owner := owner_of(path, text))}
-        plan = await self._prober.run(plan_apply(desired, host, mode, self._queued_io_cache))
+        plan = await self._prober.run(plan_apply(desired, host, mode))
         self.withheld = plan.withheld
-        self.needs_no_consent = desired.waits and plan.changes.hold is PlanHold.NOTHING and not plan.withheld
+        self._planned_at = host.now
+        has_failed = plan.decision.action is Action.FAIL
+        self.needs_no_consent = desired.waits and plan.changes.hold is PlanHold.NOTHING and not (plan.withheld or has_failed)
         self._store.cluster = "" if plan.withheld else self._cluster
         self._timers = plan.naming.timers or self._timers
+        self._working_since = plan.keeping.working_since
         attempt = Attempt.of(plan)
         try:
             outcome = await self._execute(attempt)
+            self._working_since = (attempt.keeping or plan.keeping).working_since
         except MapsAtRisk as risk:
-            if not (may_repeat and isinstance(risk, NamesAtRisk)):
+            if not (may_repeat and isinstance(risk, PlanOutdated)):
                 return plan, self._postponed(attempt, risk.errors)
         else:
             if plan.force and attempt.is_in_effect and (proven := await run_in_thread(selected_rejections, plan)):
                 await self._store.store_rejections([item for item in plan.host.records.rejected_checkers if item not in proven])
             return plan, outcome
-        # A map has got a user during the attempt. The next plan keeps its name, and applies the rest.
+        # A map has got a user or lost its paths during the attempt. The next plan keeps its name or its queueing, and applies the rest.
         return await self._apply(desired, await self._ownership.recover(), mode, may_repeat=False)
 
-    def _observe(self, records: JournalState) -> Observation:
+    def _observe(self, records: JournalState, rejected_maps: Collection[str]) -> Observation:
         """Read the host's files. This call blocks."""
         backups = self._dropins.backups()
         installed = self._dropins.installed()
         return Observation(
-            node=self._host.activation.node,
+            node=self._host.node,
             records=with_unrecorded_files(records, backups, installed),
             installed=installed,
             backups=backups,
@@ -235,6 +262,11 @@ class Reconciler:
             conf_dir=self._paths.conf_dir,
             accept_renames=self._accept_renames,
             mirror_error=self._store.mirror_error,
+            allow_list_file=self._paths.wwids,
+            fingerprint=self._paths.fingerprint(),
+            root_maps=maps_below(self._paths.root, {"/"}),
+            rejected_maps=rejected_maps,
+            working_since=self._working_since,
             timers=self._timers,
             now=self._clock(),
         )
@@ -290,6 +322,12 @@ class Reconciler:
         return bool(self._timers.running(self._clock()))
 
     @property
+    def seconds_until_release(self) -> float:
+        """The time until the next map's outage has been over long enough to release its queueing. It is infinite if there is none."""
+        remaining = (since + RECOVERY_SECONDS - self._planned_at for since in self._working_since.values())
+        return min((seconds for seconds in remaining if seconds > 0), default=math.inf)
+
+    @property
     def awaiting_paths(self) -> frozenset[str]:
         """The WWIDs of the maps that need attention as soon as all their paths are usable. See `MapRepairer`."""
         return self._repairer.awaiting_paths
@@ -297,7 +335,9 @@ class Reconciler:
     def _with_drift(self, plan: Plan, outcome: ApplyOutcome, notes: list[Finding], differing: frozenset[str]) -> ApplyOutcome:
         """Return the outcome with the drift of individual maps. Drift does not fail the apply and is reported in the maps' cells."""
         # A wait for one map, or one missing map, can last long and must not hide what the other maps do.
-        of_single_maps = bool(outcome.errors) and all(error.code in (MAP_AT_RISK, WWID_CREATE_FAILED) for error in outcome.errors)
+        of_single_maps = bool(outcome.errors) and all(
+            error.code in (MAP_AT_RISK, WAITING_IO, WWID_CREATE_FAILED) for error in outcome.errors
+        )
         if outcome.state is not ApplyState.IN_SYNC and not of_single_maps:
             return outcome
         before = plan.host.records.outcome.notes if plan.host.records.outcome else ()
@@ -322,14 +362,13 @@ class Reconciler:
 
     def _with_last_notes(self, plan: Plan, outcome: ApplyOutcome) -> ApplyOutcome:
         """Return the outcome with the notes that delay no apply. They come last, because the first note explains a delay."""
-        if plan.live is None:
-            return outcome
         before = plan.host.records.outcome.notes if plan.host.records.outcome else ()
-        notes = list(find_multipaths_notes(plan.target, self._daemon.last or plan.live))
-        notes += [item.to_finding() for item in islice(outcome.kept.values(), MAX_NAME_NOTES)]
-        notes += islice(plan.longer_queueing.values(), MAX_NAME_NOTES)
-        # Most hosts have some value for all their LUNs, which is worth no permanent note.
-        notes += local_value_findings(value for value in outcome.local_values if value.wwids)
+        notes = queueing_notes(outcome.kept_queueing.values(), MAX_NAME_NOTES)
+        if plan.live is not None:
+            notes += find_multipaths_notes(plan.target, self._daemon.last or plan.live)
+            notes += [item.to_finding() for item in islice(outcome.kept.values(), MAX_NAME_NOTES)]
+            # Most hosts have some value for all their LUNs, which is worth no permanent note.
+            notes += local_value_findings(value for value in outcome.local_values if value.wwids)
         return msgspec.structs.replace(outcome, notes=(*outcome.notes, *merge_error_history(notes, before, self._clock(), counted=False)))
 
     def _with_side_effects(self, outcome: ApplyOutcome, new: Sequence[Finding], previous: ApplyOutcome | None) -> ApplyOutcome:

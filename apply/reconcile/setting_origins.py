@@ -11,9 +11,10 @@ from typing import NamedTuple
 from apply.cells.audit.failover import ArraySettings, Setting
 from apply.config import recheck_wwid
 from apply.health.maps.same_disk import array_name
-from apply.multipathd.topology import QUEUE_FEATURE, DaemonSnapshot, Map, sanitize
+from apply.multipathd.topology import DaemonSnapshot, Map, sanitize
 from apply.syntax.effective_value import NOT_SETTINGS, device_entries, device_key, same_value
 from apply.syntax.keywords import SYNONYMS
+from apply.syntax.queueing import QUEUE_FEATURE
 from apply.syntax.reader import Statement, read_conf
 from store.text_decoding import escape_undecoded_bytes
 

@@ -4,8 +4,8 @@ The transaction decides when each step runs and what its result means. Any step 
 finds the remaining work in the journal or on disk.
 """
 
-from collections.abc import AsyncIterator, Callable, Collection, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -15,20 +15,22 @@ from apply.files.allow_list_file import read_allow_list
 from apply.files.dropins import DropIns, FailpointHook
 from apply.files.friendly_names import names_in_drop_in
 from apply.files.host_paths import HostPaths
-from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, texts_of
+from apply.files.render import MAIN_DROP_IN, PROTECTING_DROP_INS, RenderedFile
 from apply.health.classify import is_usable
 from apply.memo import PerKeyCache
-from apply.multipathd.client import MultipathdError
+from apply.multipathd.client import DaemonTimeout, MultipathdError
 from apply.multipathd.config_reply import UnreadableConfig
-from apply.multipathd.control import DaemonControl, ReconfigureFailed
+from apply.multipathd.control import DaemonControl, ReconfigureFailed, ReconfigurePending
 from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import Attempt, build_journal
+from apply.reconcile.harms.damage import damage_decision
+from apply.reconcile.harms.keeping import plan_rollback
+from apply.reconcile.harms.waits import harm_decision
 from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps.checkers import checker_trials
-from apply.reconcile.maps.queued_io import keeping_queued_io, queueing_lost_by_rollback
-from apply.reconcile.maps.reconfigure_guard import MapGuard, NamesAtRisk
+from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.retiring import WRITTEN_BACK, check_pruning, postponed_removal
 from apply.reconcile.names.keeper import imminent_renames, last_refusals
 from apply.reconcile.names.rename_log import RenameLog
@@ -36,10 +38,22 @@ from apply.reconcile.plan import Plan
 from apply.reconcile.prober import Prober
 from apply.reconcile.verify import VerifyResult, verify_host, verify_maps, working_maps
 from apply.reconcile.wanted_state import WantedState
-from apply.syntax.reader import Statement, read_confs
-from store.codes.finding import finding
-from store.codes.host import UDEV_NOT_TOLD
+from store.codes.finding import Finding, finding
+from store.codes.host import MAP_AT_RISK, UDEV_NOT_TOLD
+from store.errors import UnavailableError
 from store.threads import run_in_thread, run_uninterrupted
+
+
+class MapsAtRisk(UnavailableError):
+    """A `reconfigure` was not run because it would harm maps. `errors` has one entry for each of them."""
+
+    def __init__(self, errors: Sequence[Finding]) -> None:
+        super().__init__(errors[0].message, code=MAP_AT_RISK, hint=errors[0].advice)
+        self.errors = errors
+
+
+class PlanOutdated(MapsAtRisk):
+    """A `reconfigure` was not run because the files would harm maps that have changed since the plan. A new plan may protect them."""
 
 
 @dataclass
@@ -92,12 +106,12 @@ class ReconcileSteps:
     async def install(self, attempt: Attempt) -> None:
         """Write the changed files and remove the unwanted ones. A name that moves to another LUN is released first.
 
-        The names of unmanaged maps are written before any version of the main file that would take them away.
+        The names and the queueing that maps keep are written before any version of the main file that would take them away.
         """
         plan = attempt.plan
         files, main = dict(plan.changes.install), plan.main
-        if next(iter(files), "") == NAMES_DROP_IN:
-            await run_uninterrupted(self.dropins.install, NAMES_DROP_IN, files.pop(NAMES_DROP_IN), self.failpoint)
+        while (name := next(iter(files), "")) in PROTECTING_DROP_INS:
+            await run_uninterrupted(self.dropins.install, name, files.pop(name), self.failpoint)
         if main is not None and plan.must_free_names:
             files[MAIN_DROP_IN] = main
             await run_uninterrupted(self.dropins.install, MAIN_DROP_IN, plan.freeing_main(main), self.failpoint)
@@ -125,37 +139,31 @@ class ReconcileSteps:
         await run_uninterrupted(self.dropins.save_backups, files)
 
     async def restore(self, attempt: Attempt) -> Mapping[str, RenderedFile]:
-        """Restore the verified files, and have the daemon read them. Return the files, in which maps with queued I/O keep queueing."""
-        files = await self._with_retained_queueing(attempt)
+        """Restore the verified files with the values that maps must keep, have the daemon read them, and return them."""
+        files = attempt.plan.host.saved
+        keeping = None
+        with suppress(MultipathdError):  # if the daemon has ended, it must not find the new files when it starts again
+            live = await self._new_snapshot()
+            files, keeping = await self.prober.run(plan_rollback(await self._with_present_files(attempt.plan), live))
         await run_uninterrupted(self.dropins.restore, files)
+        attempt.keeping = keeping
         self.failpoint("apply.rollback.restored")
-        await self.reload(attempt)
+        await self.reload(attempt, is_rollback=True)
         return files
 
-    async def _with_retained_queueing(self, attempt: Attempt) -> Mapping[str, RenderedFile]:
-        plan = attempt.plan
-        if not attempt.has_reconfigured and plan.host.records.journal is None:
-            return plan.host.saved  # the daemon still has these files
-        try:
-            live = await self.daemon.read()
-        except UnreadableConfig:
-            live = await self.daemon.read_without_config()
-        except MultipathdError:
-            return plan.host.saved  # if the daemon has ended, it must not find the new files when it starts again
-        installed = await run_in_thread(self.dropins.installed)
-        present, restored = [await run_in_thread(self._read_with, files) for files in (installed, plan.host.saved)]
-        values = queueing_lost_by_rollback(live, present, restored)
-        if not values:
-            return plan.host.saved
-        return {**plan.host.saved, OVERRIDES_DROP_IN: keeping_queued_io(plan.host.saved.get(OVERRIDES_DROP_IN), values)}
-
-    def _read_with(self, managed: Mapping[str, RenderedFile]) -> Statement:
-        return read_confs(self.paths.texts_with(texts_of(managed)).values())
-
-    async def withdraw_names(self, attempt: Attempt) -> None:
-        """Restore the verified files if multipathd has not read the new ones, so that no external `reconfigure` renames a map."""
+    async def withdraw_files(self, attempt: Attempt) -> None:
+        """Restore the verified files if multipathd has not read the new ones, so that no external `reconfigure` harms a map."""
         if not attempt.has_reconfigured and attempt.plan.host.records.journal is None:
             await run_uninterrupted(self.dropins.restore, attempt.plan.host.saved)
+
+    async def _with_present_files(self, plan: Plan) -> Plan:
+        return replace(plan, host=replace(plan.host, foreign=await run_in_thread(self.paths.foreign_files)))
+
+    async def _new_snapshot(self) -> DaemonSnapshot:
+        try:
+            return await self.daemon.read()
+        except UnreadableConfig:  # that must not prevent a rollback
+            return await self.daemon.read_without_config()
 
     # -- the daemon ---------------------------------------------------------------------------------------------------
 
@@ -169,30 +177,46 @@ class ReconcileSteps:
         await self.map_guard.after()
         self.failpoint("apply.reconfigured")
 
-    async def reload(self, attempt: Attempt) -> None:
+    async def reload(self, attempt: Attempt, *, is_rollback: bool = False) -> None:
         """Send `reconfigure` regardless of the journal, and wait until the daemon is idle."""
-        await self._reconfigure(attempt)
+        await self._reconfigure(attempt, is_rollback=is_rollback)
         await self.daemon.wait_idle()
         await self.map_guard.after()
 
-    async def _reconfigure(self, attempt: Attempt) -> None:
-        """Send `reconfigure`, which no other code may do. Raises MapsAtRisk instead if it would damage a map."""
+    async def _reconfigure(self, attempt: Attempt, *, is_rollback: bool = False) -> None:
+        """Send `reconfigure`, which no other code may do. Raises MapsAtRisk instead if it would harm a map."""
         plan = attempt.plan
-        installed = await run_in_thread(self.dropins.installed)
-        states = await self.map_guard.before(plan, attempt.pruning.ready)
-        names = {wwid: state.name for wwid, state in states.maps.items()}
-        self.rename_log.observe(names)
-        texts = await run_in_thread(self.paths.texts_with, texts_of(installed))
-        renames = await self.prober.run(imminent_renames(plan, names, texts))
-        # The last look at the maps' users. Nothing slow may come between it and the command.
-        if errors := last_refusals(plan, renames, await self.host.renames.verdicts(renames)):
-            raise NamesAtRisk(errors)
-        if renames:
-            self.rename_log.expect_renames()
+        try:
+            accepted = await self._take_last_look(attempt, is_rollback=is_rollback)
+        except DaemonTimeout as error:
+            raise ReconfigurePending(f"`reconfigure` was not sent to multipathd: {error.message}") from error
         if plan.lines_to_withdraw and not attempt.has_reconfigured:
             await self.ownership.withdraw(plan.lines_to_withdraw)
         attempt.has_reconfigured = True
+        self.map_guard.accept(accepted)
         await self.daemon.reconfigure()
+
+    async def _take_last_look(self, attempt: Attempt, *, is_rollback: bool) -> list[Finding]:
+        """Repeat the planner's checks on new snapshots and on the files on disk, the slowest first. Return the accepted harms."""
+        states = await self.map_guard.prepare(attempt.plan)
+        damage = await self.prober.run(damage_decision(attempt.plan, states, attempt.pruning.ready, is_rollback=is_rollback))
+        if damage.refusals:
+            raise MapsAtRisk(damage.refusals)
+        await self.map_guard.before(attempt.plan, states)
+        plan = await self._with_present_files(attempt.plan)
+        texts = plan.host.texts_with(await run_in_thread(self.dropins.installed))
+        live = await self._new_snapshot()
+        self.rename_log.observe(live.names)
+        harms = await self.prober.run(harm_decision(plan, live, texts, is_rollback=is_rollback))
+        if harms.refusals:
+            raise PlanOutdated(harms.refusals)
+        renames = await self.prober.run(imminent_renames(plan, live.names, texts))
+        # The last look at the maps' users. Nothing slow may come between it and the command.
+        if errors := last_refusals(plan, renames, await self.host.renames.verdicts(renames)):
+            raise PlanOutdated(errors)
+        if renames:
+            self.rename_log.expect_renames()
+        return [*damage.side_effects, *harms.side_effects]
 
     async def read_back(self, attempt: Attempt, *, patience: float = 1.0, untouched: DaemonSnapshot | None = None) -> VerifyResult:
         """Verify the daemon's state, polling until it is correct or the settle time (times `patience`) ends.
@@ -222,18 +246,11 @@ class ReconcileSteps:
 
     async def _wanted_state(self, attempt: Attempt) -> WantedState:
         plan = attempt.plan
-        rendered = plan.target.rendered
-        return WantedState(
-            main=rendered.main,
-            names=plan.expected_names,
-            overrides=rendered.overrides,
-            allow_list=str(self.paths.wwids),
-            working=attempt.journal.working if attempt.journal else {},
-            attached=await run_in_thread(self.host.attached),
-            local_files=await run_in_thread(self.paths.foreign_files),
-            others=_preserved_names(plan) if attempt.journal else {},
-            checkers=attempt.journal.checkers if attempt.journal else {},
+        wanted = replace(
+            plan.wanted_state(await run_in_thread(self.host.attached)), local_files=await run_in_thread(self.paths.foreign_files)
         )
+        journal = attempt.journal
+        return replace(wanted, working=journal.working, others=_preserved_names(plan), checkers=journal.checkers) if journal else wanted
 
     # -- the allow-list -----------------------------------------------------------------------------------------------
 

@@ -28,26 +28,23 @@ import msgspec
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.files.dropins import FailpointHook, WriteFailed
 from apply.files.host_paths import HostPaths
-from apply.files.render import RenderedFile, hashes_of
+from apply.files.render import RenderedFile, hashes_of, texts_of
 from apply.multipathd.client import DaemonTimeout, MultipathdError
 from apply.multipathd.config_reply import UnreadableConfig
 from apply.multipathd.control import ReconfigureFailed, ReconfigurePending
 from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import Attempt, final_outcome, restart_pid, to_finding, verified_outcome
+from apply.reconcile.harms.built_in import learned
 from apply.reconcile.journal import CommittedFiles
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps.activation import rollback_notes
 from apply.reconcile.maps.checkers import new_rejections, rejection_error
-from apply.reconcile.maps.drift import wrong_queueing
 from apply.reconcile.maps.missing import MissingMaps
-from apply.reconcile.maps.queued_io import queued_io_at_risk, queued_io_errors
-from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk, NamesAtRisk
+from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair import MapRepairer
-from apply.reconcile.plan import Plan
-from apply.reconcile.steps import ReconcileSteps
+from apply.reconcile.steps import MapsAtRisk, PlanOutdated, ReconcileSteps
 from apply.reconcile.unmanaged_maps import allows_luns_automatically
 from apply.reconcile.verify import VerifyResult
-from apply.volumes.in_use import UsageCheck
 from store.codes.finding import Finding
 from store.codes.host import RECONFIGURE_FAILED, WWID_CREATE_FAILED
 from store.threads import run_in_thread
@@ -69,33 +66,17 @@ class ApplyTransaction:
     repairer: MapRepairer
     map_guard: MapGuard
     missing: MissingMaps
-    in_use: UsageCheck
     clock: Callable[[], float]
     failpoint: FailpointHook
 
     async def check(self, attempt: Attempt) -> ApplyOutcome:
-        """Verify a host on which everything is already written. Reconfigure only if a foreign configuration file has changed.
-
-        The daemon may have read that file already, but it cannot reuse a name in the same pass in which another map releases it.
-        `reconfigure` also runs again if that is the only way to restore a map's configured queueing.
-        """
+        """Verify a host on which everything is already written. This sends no `reconfigure`."""
         plan = attempt.plan
         await self.ownership.record_names(plan.host.records.owned, plan.names)
         findings = await self.steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=plan.live)
         if plan.force:
             findings = await self._with_missing_maps(attempt, findings)
             await self.steps.wait_for_links(plan)
-        fingerprint = await run_in_thread(self.paths.fingerprint)
-        if (findings.errors and fingerprint != plan.host.records.committed.fingerprint) or await self._must_restore_queueing(plan):
-            if risks := [*(await self.map_guard.check(plan)).refusals, *await self._queued_io_errors(plan)]:
-                attempt.notes.extend(risks)
-                return verified_outcome(attempt, findings, self.clock())
-            await self.repairer.record_tables(plan)
-            await self.steps.reload(attempt)
-            findings = await self.steps.read_back(attempt)
-            await self.store.commit(
-                verified_outcome(attempt, findings, self.clock()), await self._committed_files(plan, plan.target.rendered.files)
-            )
         return verified_outcome(attempt, findings, self.clock())
 
     async def _with_missing_maps(self, attempt: Attempt, findings: VerifyResult) -> VerifyResult:
@@ -105,33 +86,13 @@ class ApplyTransaction:
         explained = (skipped.get(error.wwid, error) if error.code == WWID_CREATE_FAILED else error for error in findings.luns)
         return replace(findings, luns=tuple(explained))
 
-    async def _must_restore_queueing(self, plan: Plan) -> bool:
-        """Return whether a map needs a `reconfigure` to get its queueing back.
-
-        This applies to a map that Pathmesh's own `reconfigure` rejected, once the sizes agree, unless the managed file sets its
-        queueing and the map has that value. In a forced apply, it also applies to any configured map with the wrong queueing.
-        """
-        main = plan.target.rendered.main
-        rejected = [wwid for wwid in await self.map_guard.rejected() if wwid in plan.snapshot.maps]
-        unverifiable = any("no_path_retry" not in main.luns.get(wwid, {}) for wwid in rejected)
-        if not unverifiable and not wrong_queueing(main, plan.snapshot, plan.names if plan.force else rejected):
-            return False
-        return plan.force or not (await self.map_guard.check(plan)).refusals
-
-    async def _queued_io_errors(self, plan: Plan) -> list[Finding]:
-        """Return an error for each used map whose queued I/O a `reconfigure` would fail, although the managed files are unchanged."""
-        main = plan.target.rendered.main
-        names = plan.snapshot.names
-        at_risk = queued_io_at_risk(main, main, plan.snapshot, writes=True)
-        return queued_io_errors({wwid: names[wwid] for wwid in at_risk if await self.in_use.reason(wwid, names[wwid])})
-
     async def write(self, attempt: Attempt) -> ApplyOutcome:
         """Write and activate the changes, or roll them back. Raises PathmeshError if the attempt must be retried."""
         async with self.steps.stage_files(attempt.plan):
             try:
                 return await self._write(attempt)
-            except NamesAtRisk:
-                await self.steps.withdraw_names(attempt)
+            except PlanOutdated:
+                await self.steps.withdraw_files(attempt)
                 raise
 
     async def _write(self, attempt: Attempt) -> ApplyOutcome:
@@ -192,11 +153,12 @@ class ApplyTransaction:
     async def tear_down_without_daemon(self, attempt: Attempt) -> None:
         """Remove all managed files and lines from a host without multipath-tools. Nothing is reconfigured or verified."""
         attempt.changed = True
+        attempt.keeping = attempt.plan.keeping
         await self.steps.open_journal(attempt)
         others = await self.ownership.disable(attempt.pruning.ready)
         await self.steps.install(attempt)
         await self.steps.forget(attempt, attempt.pruning.ready, others)
-        await self._commit_teardown(attempt.plan, final_outcome(attempt, ApplyState.NOT_APPLICABLE, attempt.postponed, self.clock()))
+        await self._commit_teardown(attempt, final_outcome(attempt, ApplyState.NOT_APPLICABLE, attempt.postponed, self.clock()))
 
     async def _commit(self, attempt: Attempt, findings: VerifyResult) -> ApplyOutcome:
         plan = attempt.plan
@@ -206,7 +168,7 @@ class ApplyTransaction:
         await self.steps.check_prunable(attempt)
         ready = () if findings.overridden else attempt.pruning.ready
         outcome = verified_outcome(attempt, findings, self.clock())
-        await self.store.commit(outcome, await self._committed_files(plan, files), ready)
+        await self.store.commit(outcome, await self._committed_files(attempt, files), ready)
         await self.steps.back_up(files)
         if ready:
             others = await self.ownership.disable(ready)
@@ -231,11 +193,11 @@ class ApplyTransaction:
         await self.steps.forget(attempt, attempt.pruning.ready, others)
         findings = await self.steps.read_back(attempt)
         self.failpoint("apply.verified")
-        return await self._commit_teardown(attempt.plan, verified_outcome(attempt, findings, self.clock()))
+        return await self._commit_teardown(attempt, verified_outcome(attempt, findings, self.clock()))
 
-    async def _commit_teardown(self, plan: Plan, outcome: ApplyOutcome) -> ApplyOutcome:
-        files = plan.target.rendered.files
-        await self.store.commit(outcome, await self._committed_files(plan, files))
+    async def _commit_teardown(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
+        files = attempt.plan.target.rendered.files
+        await self.store.commit(outcome, await self._committed_files(attempt, files))
         await self.steps.back_up(files)
         self.failpoint("apply.done")
         return outcome
@@ -254,8 +216,15 @@ class ApplyTransaction:
             causes = error.errors if isinstance(error, MapsAtRisk) else [to_finding(error)]
             return final_outcome(attempt, ApplyState.FAILED, [*errors, *causes], self.clock())
         outcome = final_outcome(attempt, ApplyState.FAILED, errors, self.clock())
-        await self.store.commit(outcome, await self._committed_files(attempt.plan, files))
+        await self.store.commit(outcome, await self._committed_files(attempt, files))
         return outcome
 
-    async def _committed_files(self, plan: Plan, files: Mapping[str, RenderedFile]) -> CommittedFiles:
-        return CommittedFiles(hashes_of(files), await run_in_thread(self.paths.fingerprint), restart_pid(plan))
+    async def _committed_files(self, attempt: Attempt, files: Mapping[str, RenderedFile]) -> CommittedFiles:
+        plan = attempt.plan
+        built_in = plan.host.records.committed.built_in
+        live = self.steps.daemon.last
+        if attempt.has_reconfigured and attempt.is_in_effect and live is not None:
+            present = await run_in_thread(self.paths.texts_with, texts_of(files))
+            texts = [*plan.host.texts_with(plan.host.installed).values(), *present.values()]
+            built_in = await run_in_thread(learned, built_in, plan.snapshot, live.config, texts)
+        return CommittedFiles(hashes_of(files), await run_in_thread(self.paths.fingerprint), restart_pid(plan), built_in)

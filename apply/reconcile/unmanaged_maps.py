@@ -28,7 +28,7 @@ from apply.files.host_paths import DEFAULT_BINDINGS
 from apply.files.render import NAMES_DROP_IN
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile import probes
-from apply.reconcile.desired import DesiredState, wanted_names
+from apply.reconcile.desired import DesiredState, wanted_names, with_files
 from apply.reconcile.observation import Observation
 from apply.reconcile.plan import Plan, UsedMaps
 from apply.reconcile.probes import Planning
@@ -135,4 +135,4 @@ def with_names_file(desired: DesiredState, names: Mapping[str, str]) -> DesiredS
     files = {name: file for name, file in desired.rendered.files.items() if name != NAMES_DROP_IN}
     if names:
         files[NAMES_DROP_IN] = friendly_names_file(names)
-    return replace(desired, rendered=replace(desired.rendered, files=files))
+    return with_files(desired, files)

@@ -111,15 +111,6 @@ def same_value(key: str, wanted: str, actual: str | None) -> bool:
     return wanted == actual or (key not in _VERBATIM and _canonical(key, wanted) == _canonical(key, actual))
 
 
-def queueing_loss(before: str, after: str) -> str:
-    """Describe a change of no_path_retry that ends unlimited queueing or all queueing. Return "" for any other change."""
-    if not before or same_value("no_path_retry", after, before):
-        return ""
-    if same_value("no_path_retry", after, "fail"):
-        return "turns queueing off"
-    return "ends unlimited queueing" if before == "queue" else ""
-
-
 def _normalize_hex(value: str) -> str:
     key, colon, flag = value.strip().lower().removeprefix("0x").partition(":")
     return key.lstrip("0") + colon + flag

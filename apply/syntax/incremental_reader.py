@@ -22,7 +22,7 @@ class _Root(Statement, frozen=True, gc=False):
         return self.cached_luns
 
 
-@lru_cache(maxsize=4)
+@lru_cache(maxsize=8)
 def read_incrementally(text: str) -> Statement:
     """Return the same tree as `read_conf`, except that its line numbers are meaningless."""
     head, _, rest = text.partition(_BEGIN)

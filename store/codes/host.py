@@ -163,8 +163,8 @@ NAME_NEEDED = APPLY_CODES.warning(
 )
 QUEUEING_KEPT = APPLY_CODES.info(
     "queueing-kept",
-    "a map in use keeps its longer queueing while a conflict is open",
-    "Run `pathmesh conflicts`, and resolve the conflict. The version that you choose then applies",
+    "a map keeps its longer queueing, because its I/O could fail otherwise",
+    "Run `pathmesh apply` <place:on that node> to see why, and until when",
     not_in_effect=True,
 )
 ACTIVATION_RISK = APPLY_CODES.info(

@@ -22,6 +22,7 @@ from apply.host.path_facts import NoFacts
 from apply.host.udev import NoUdev
 from apply.reconcile.host import ReconcileHost
 from apply.volumes.activation.guard import ActivationGuard
+from apply.volumes.names.guests import GuestDisks
 from apply.volumes.names.model import RenameVerdict
 from apply.volumes.unmounts import Unmounts
 from gossip.connection_failures import ConnectionFailures
@@ -97,12 +98,18 @@ def make_reconcile_host(**parts):
     async def no_direct_use(devices):
         return ""
 
+    async def no_guests():
+        return GuestDisks()
+
     async def no_objections(*luns):
         return {}
 
     stand_ins = {
         "in_use": NullUsageCheck(),
         "renames": NullRenameCheck(),
+        "blocked": tuple,
+        "udev_properties": lambda device: {},
+        "guest_disks": no_guests,
         "udev": NoUdev(),
         "facts": NoFacts(),
         "sizes": NoSizes(),

@@ -23,7 +23,7 @@ from apply.config.importing.own_format import ImportedSections, merge_into_docum
 from apply.config.importing.read_file import FileFormat, check_size, detect_file_format, read_import_file
 from apply.config.importing.table_columns import has_wwid_title
 from apply.config.model import Model
-from apply.syntax.effective_value import queueing_loss
+from apply.syntax.queueing import queueing_loss
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import OVERRIDES, WWID_PREFIX

@@ -38,7 +38,8 @@ from agent.host.storage.proxmox_luns import Monitored
 from agent.host.storage.saved_value import SavedValue
 from apply.cells.apply_outcome import ApplyState
 from apply.cells.link_ages import Purpose
-from apply.cells.multipath_map import MapDetail, no_paths
+from apply.cells.multipath_map import BLOCKED, MapDetail, no_paths
+from apply.health.classify import SERVING
 from apply.health.collect import HealthCollector
 from apply.health.maps.inputs import PollContext
 from apply.health.saved_history import SavedHistory
@@ -115,6 +116,7 @@ class PollLoop:
         self._pacing = PollPacing()
         self._complete_maps: set[str] = set()
         """The maps that apply is waiting for and that had all their paths at the last poll."""
+        self._working_kept_maps: set[str] = set()
         self._uevents: UeventWatcher | None = None
         if state.settings.udev == "auto":
             self._uevents = UeventWatcher(
@@ -198,7 +200,7 @@ class PollLoop:
             await self._saved_history.save(self.collector.path_history(boot))
             await self._memory.update()
             self._questions.wake()
-            if self._probes.daemon_state() != before or self._has_recovered():
+            if self._probes.daemon_state() != before or self._has_recovered() | self._has_outage_changed():
                 self._state.apply.set()
             self._state.polled.set()
             await wait_for_event(self._state.poll, self._pause())
@@ -215,6 +217,13 @@ class PollLoop:
         before = self._complete_maps
         self._complete_maps = {cell.id for cell in self._cells if cell.id in awaited and _has_all_paths(cell)} if awaited else set()
         return not self._complete_maps <= before
+
+    def _has_outage_changed(self) -> bool:
+        """Return whether a map that keeps its queueing has lost its last working path in this poll, or has got the first."""
+        kept = self._state.outcome.kept_queueing if self._state.outcome else {}
+        before = self._working_kept_maps
+        self._working_kept_maps = {cell.id for cell in self._cells if cell.id in kept and _has_working_path(cell)} if kept else set()
+        return any((wwid in before) != (wwid in self._working_kept_maps) for wwid in kept)
 
     async def _poll(self) -> None:
         """Poll the host once and publish the result. If polling fails, maps become unknown instead of keeping their old state."""
@@ -275,6 +284,11 @@ class PollLoop:
         """Return the inputs of the collector's next poll."""
         learning = self._may_learn(self._view.host_config)
         return self._contexts.build(self._cells, learning=learning, has_outside_paths=self.collector.has_outside_paths)
+
+
+def _has_working_path(cell: Cell) -> bool:
+    paths = cell.read(MapDetail).path_list if cell.kind == MULTIPATH_MAP else ()
+    return any(path.cls in SERVING and path.dev_state != BLOCKED for path in paths)
 
 
 def _has_all_paths(cell: Cell) -> bool:

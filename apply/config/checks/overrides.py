@@ -11,9 +11,9 @@ from apply.config.model import Model
 from apply.config.option_conflicts import fast_io_fail_conflict
 from apply.options.option import ToolsVersion, format_release
 from apply.options.tables import OPTIONS_BY_KEYWORD
-from apply.syntax.effective_value import queueing_loss
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, first_release
 from apply.syntax.overrides import check_overrides_text, limit_problems, problem_at
+from apply.syntax.queueing import queueing_loss
 from apply.syntax.reader import Statement, read_conf
 from store.codes.audit.files import SETTING_MISSES_LUN
 from store.codes.entry import Severity

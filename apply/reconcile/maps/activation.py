@@ -3,27 +3,12 @@
 from collections.abc import Collection
 
 from apply.health.classify import is_usable
-from apply.multipathd.map_states import MapStates
 from apply.multipathd.topology import DaemonSnapshot
-from apply.reconcile.maps.sizes import map_title
 from apply.reconcile.plan import Plan
 from apply.reconcile.verify import truncate_errors
 from apply.volumes.activation.guard import ActivationGuard
 from store.codes.finding import Finding
-from store.codes.host import ACTIVATION_RISK, MAP_AT_RISK
-
-
-async def growth_errors(guard: ActivationGuard, snapshot: MapStates) -> list[Finding]:
-    """Return an error for each map that must not grow now. `reconfigure` grows every map whose paths somebody has rescanned."""
-    growing = []
-    for wwid in guard.elsewhere().keys() & snapshot.maps.keys():
-        if any(path.size > snapshot.maps[wwid].size for path in snapshot.paths.get(wwid, {}).values()):
-            growing.append(wwid)
-    errors = []
-    for wwid, obstacle in (await guard.proven(growing)).items():
-        message = f"the apply is waiting for {map_title(wwid, snapshot.maps[wwid])}: applying would grow the map, and {obstacle.reason}"
-        errors.append(Finding(MAP_AT_RISK, message, f"{obstacle.step}. The apply continues automatically", ids=(wwid,)))
-    return truncate_errors(errors)
+from store.codes.host import ACTIVATION_RISK
 
 
 async def outage_notes(guard: ActivationGuard, live: DaemonSnapshot) -> list[Finding]:

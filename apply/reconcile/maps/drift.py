@@ -8,8 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, is_usable, path_classes
-from apply.multipathd.topology import QUEUE_FEATURE, DaemonSnapshot, Map
+from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.syntax.effective_value import same_value
+from apply.syntax.queueing import QUEUE_FEATURE
 from store.shell import shell_command
 
 _IGNORED_FEATURES = frozenset({QUEUE_FEATURE, "retain_attached_hw_handler"})
@@ -60,7 +61,7 @@ def has_stale_queueing(mpath: Map) -> bool:
     return mpath.queueing == "-" and mpath.queues
 
 
-def queued_io_message(name: str) -> str:
+def _queued_io_message(name: str) -> str:
     """Return the message for a map that queues although it should not, while no path serves I/O."""
     command = shell_command("multipathd", "disablequeueing", "map", name)
     return f"I/O is queued until a path is usable. `{command}` stops the queueing, but the queued I/O is lost"
@@ -124,7 +125,7 @@ def _queueing_drift(wanted: str | None, mpath: Map) -> str:
             return ""
         if not SERVING.isdisjoint(path_classes(mpath)):
             return "it still queues I/O when no path is usable, although no_path_retry is not set"
-        return queued_io_message(mpath.name)
+        return _queued_io_message(mpath.name)
     limited = mpath.queueing.endswith((" chk", " sec"))
     if mpath.queues and wanted.isdecimal() and not limited and mpath.queueing != "off":
         return f"it queues I/O without a time limit, although no_path_retry is {wanted!r}"

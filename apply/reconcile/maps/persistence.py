@@ -9,7 +9,7 @@ from apply.cells.audit.boot import NO_PARTITIONS, NOT_ALLOWED, RENAMED, UNLIMITE
 from apply.config.checks.blacklist import blacklisted_unmanaged_maps
 from apply.config.host_facts import ReportedLun
 from apply.files.allow_list_file import read_allow_list
-from apply.files.find_multipaths import host_value
+from apply.files.find_multipaths import host_value, needs_allow_list
 from apply.files.host_paths import HostPaths
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.reconcile.names.prediction import NextMaps
@@ -42,11 +42,6 @@ def map_obstacles(snapshot: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
         for match in blacklisted_unmanaged_maps(of_file, reports, everything).values():
             obstacles |= dict.fromkeys(match.luns, sanitize(f"{file}:{match.rule.statement.line}"))
     return obstacles
-
-
-def needs_allow_list(mode: str, paths: int) -> bool:
-    """Return whether a LUN with this many paths gets a map only if it is in the allow-list, given the value of `find_multipaths`."""
-    return mode == "strict" or (mode not in ("no", "off", "greedy") and paths == 1)
 
 
 def next_find_multipaths(snapshot: DaemonSnapshot, files: Mapping[str, str]) -> str:

@@ -1,8 +1,7 @@
 """The guard around every `multipathd reconfigure`, which rebuilds all maps of the host, including those of other programs.
 
-    check    before an apply writes anything: it waits if a map would be damaged irreversibly (`sizes`), or could write to
-             another disk (`StalePathCheck`)
-    before   immediately before each `reconfigure`: check again, and record every map
+    resume   before an apply: make the repairs that an interrupted one has left
+    before   immediately before each `reconfigure`, which `apply.reconcile.harms` has allowed: record every map
     after    when multipathd is idle again: repeat `disablequeueing` where it was in force (`disabled_queueing`)
     finish   at the end of the apply: report the changes that the edit did not ask for (`side_effects`)
 
@@ -10,27 +9,23 @@ The data for a repair is stored before `reconfigure` is sent, so that `resume` c
 """
 
 import contextlib
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from typing import Protocol
 
 import msgspec
 
-from apply.multipathd.client import DaemonTimeout
-from apply.multipathd.control import DaemonControl, ReconfigurePending
+from apply.multipathd.control import DaemonControl
 from apply.multipathd.map_states import MapState, MapStates, PathState
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.journal_store import decode_record
-from apply.reconcile.maps.activation import growth_errors
 from apply.reconcile.maps.disabled_queueing import NotQueueing, is_queueing_off, must_disable_again, queueing_settings, record_not_queueing
 from apply.reconcile.maps.side_effects import side_effects
-from apply.reconcile.maps.sizes import maps_at_risk, sizes_differ
-from apply.reconcile.plan import Action, Decision, Plan
+from apply.reconcile.maps.sizes import sizes_differ
+from apply.reconcile.plan import Plan
 from apply.reconcile.verify import truncate_errors
 from apply.volumes.activation.guard import ActivationGuard
-from apply.volumes.in_use import UsageCheck
 from store.codes.finding import Finding
-from store.codes.host import MAP_AT_RISK
-from store.errors import PathmeshError, UnavailableError
+from store.errors import PathmeshError
 from store.kv import Records
 from store.threads import run_in_thread
 
@@ -57,22 +52,11 @@ Its arguments are the WWIDs to check and those of the dead LUNs. See `apply.task
 """
 
 
-class MapsAtRisk(UnavailableError):
-    """A `reconfigure` was not run because it would damage maps. `errors` has one entry for each of them."""
-
-    def __init__(self, errors: Sequence[Finding]) -> None:
-        super().__init__(errors[0].message, code=MAP_AT_RISK, hint=errors[0].advice)
-        self.errors = errors
-
-
-class NamesAtRisk(MapsAtRisk):
-    """A `reconfigure` was not run because it would rename maps that must keep their names."""
-
-
 class LastReconfigure(msgspec.Struct, frozen=True, omit_defaults=True):
     """The stored record of the last `reconfigure`, which began at `at` (unix seconds).
 
-    `not_queueing` are the maps that may still need `disablequeueing`, by WWID. `rejected` are the maps whose paths differed in size.
+    `not_queueing` are the maps that may still need `disablequeueing`, by WWID. `rejected` are the maps that multipathd could not
+    rebuild, because their paths differed in size or were all deleted. It ignores their own sections until the next `reconfigure`.
     """
 
     at: float = 0.0
@@ -81,26 +65,22 @@ class LastReconfigure(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class MapGuard:
-    """The guard of one host, whose name is `node`. `clock` returns unix seconds."""
+    """The guard of one host. `clock` returns unix seconds."""
 
     def __init__(
         self,
         daemon: DaemonControl,
         records: Records,
-        in_use: UsageCheck,
         kernel: KernelSizes,
         clock: Callable[[], float],
-        node: str,
         stale_paths: StalePathCheck,
         activation: ActivationGuard,
     ) -> None:
         self.activation = activation
         self._daemon = daemon
         self._records = records
-        self._in_use = in_use
         self._kernel = kernel
         self._clock = clock
-        self._node = node
         self._stale_paths = stale_paths
         self._first: tuple[float, MapStates] | None = None
         """The time of the first `reconfigure` since the last report, and the maps before it."""
@@ -108,36 +88,28 @@ class MapGuard:
         """Whether multipathd became idle after the last `reconfigure` of this process."""
         self._unqueued: frozenset[str] = frozenset()
         """The dead LUNs whose queueing was off before the last `reconfigure`. It stays off even if their setting has changed."""
-        self._forced_with_stale_paths: set[str] = set()
-        """The maps whose writes may reach another disk, because the present attempt was forced."""
+        self._accepted: list[Finding] = []
+        """The notes about the harms that the present attempt has accepted."""
 
-    async def check(self, plan: Plan) -> Decision:
-        """Return whether the plan may run `reconfigure` now. Raises MultipathdError."""
-        snapshot = await self.snapshot()
-        errors, sacrificed = await self._risks(plan, plan.pruning.ready, snapshot, maps_at_risk(snapshot, self._node))
-        refusals = errors or await growth_errors(self.activation, snapshot)
-        return Decision(Action.POSTPONE, tuple(refusals)) if refusals else Decision(sacrificed=sacrificed)
-
-    async def before(self, plan: Plan, pruned: Collection[str]) -> MapStates:
-        """Record and return the maps. Raises MapsAtRisk if `reconfigure` must not run, and ReconfigurePending or MultipathdError."""
+    async def prepare(self, plan: Plan) -> MapStates:
+        """Repair what an earlier `reconfigure` has undone, and return the maps. Raises MultipathdError."""
         self._unqueued &= plan.target.dead
-        try:
-            await self._repeat_disabling()
-            snapshot = await self.snapshot()
-            at_risk = maps_at_risk(snapshot, self._node)
-            errors, _ = await self._risks(plan, pruned, snapshot, at_risk)
-            if errors:
-                raise MapsAtRisk(errors)
-            off = await self._maps_not_queueing(snapshot)
-        except DaemonTimeout as error:
-            raise ReconfigurePending(f"`reconfigure` was not sent to multipathd: {error.message}") from error
+        await self._repeat_disabling()
+        return await self.snapshot()
+
+    async def before(self, plan: Plan, snapshot: MapStates) -> None:
+        """Record the result of `prepare`. Raises MultipathdError."""
+        off = await self._maps_not_queueing(snapshot)
         self._unqueued = frozenset(wwid for wwid in plan.target.dead if wwid in snapshot.maps and is_queueing_off(snapshot.maps[wwid]))
-        rejected = tuple(sorted(wwid for wwid in at_risk if sizes_differ(snapshot.paths[wwid])))
+        rejected = tuple(sorted(wwid for wwid in snapshot.maps if wwid not in snapshot.paths or sizes_differ(snapshot.paths[wwid])))
         await self._store(LastReconfigure(self._clock(), off, rejected))
         if self._first is None or not self._is_recent(self._first[0]):
             self._first = (self._clock(), snapshot)
         self._completed = False
-        return snapshot
+
+    def accept(self, notes: Iterable[Finding]) -> None:
+        """Remember the harms of the `reconfigure` that is being sent, for `finish`."""
+        self._accepted += notes
 
     async def after(self) -> None:
         """Repair what the `reconfigure` has undone. If that fails, `finish` tries again."""
@@ -158,11 +130,11 @@ class MapGuard:
         except PathmeshError:
             return []
         (at, before), self._first = self._first, None
-        return truncate_errors(side_effects(plan, before, after, self._forced_with_stale_paths)) if self._is_recent(at) else []
+        return truncate_errors([*dict.fromkeys(self._accepted), *side_effects(plan, before, after)]) if self._is_recent(at) else []
 
     async def resume(self) -> None:
         """Make the repairs that a crash, a timeout or a delay has prevented. Raises ReconfigurePending or MultipathdError."""
-        self._forced_with_stale_paths.clear()
+        self._accepted.clear()
         if (await self._load()).not_queueing:
             await self._daemon.wait_idle()
             await self._repeat_disabling()
@@ -190,18 +162,6 @@ class MapGuard:
             if wwid in dead or not all_paths_work:
                 suspects.append(wwid)
         return await self._stale_paths(suspects, dead) if suspects else {}
-
-    async def _risks(
-        self, plan: Plan, pruned: Collection[str], snapshot: MapStates, at_risk: Mapping[str, Finding]
-    ) -> tuple[list[Finding], frozenset[str]]:
-        """Return why `reconfigure` must wait, and the maps that a forced apply may damage instead."""
-        removed = [wwid for wwid in sorted(at_risk) if wwid in pruned and not await self._in_use.reason(wwid, snapshot.maps[wwid].name)]
-        stale = await self.maps_with_stale_paths(snapshot, plan.target.dead, plan.names)
-        if plan.target.may_harm:
-            self._forced_with_stale_paths.update(stale)
-            return [], frozenset({*at_risk, *stale})
-        errors = [error for wwid, error in sorted(at_risk.items()) if wwid not in removed]
-        return truncate_errors([*errors, *dict.fromkeys(stale.values())]), frozenset()
 
     async def _repeat_disabling(self) -> None:
         maps = (await self._daemon.read_map_states()).maps if self._unqueued else {}
@@ -255,7 +215,7 @@ def _with_exact_sizes(snapshot: MapStates, kernel: KernelSizes) -> MapStates:
             size = kernel.path_size(device) or 0
             if size != path.size:
                 devices[device] = path._replace(size=size)
-    return MapStates(_resized(snapshot.maps, sizes), {**snapshot.paths, **paths})
+    return MapStates(_resized(snapshot.maps, sizes), {**snapshot.paths, **{wwid: found for wwid, found in paths.items() if found}})
 
 
 def _with_exact_map_sizes(snapshot: MapStates, kernel: KernelSizes) -> MapStates:

@@ -4,7 +4,7 @@ There are three repairs. Each is made once, and never on a map that is suspended
 
 - A map that Pathmesh's `reconfigure` rebuilt without some paths is reloaded when they are back. This includes unmanaged maps.
 - A map that Pathmesh renamed is reloaded, on multipath-tools up to 0.9.4.
-- A configured LUN stops queueing if nothing configures queueing any more.
+- A configured LUN, or a map whose kept value is released, stops queueing if nothing configures queueing any more.
 
 A reload waits while it could make LVM activate another node's volume (`apply.volumes.activation.guard`).
 The first repair is skipped if an admin or another program has changed the map in the meantime. The last one is made with the next apply
@@ -27,7 +27,7 @@ from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps import repair_rules
 from apply.reconcile.maps.activation import outage_notes
 from apply.reconcile.maps.disabled_queueing import queueing_settings
-from apply.reconcile.maps.drift import find_drift, has_stale_queueing, queued_io_message, selector_drift
+from apply.reconcile.maps.drift import find_drift, has_stale_queueing, selector_drift
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
 from apply.reconcile.plan import Plan
@@ -69,7 +69,7 @@ class MapRepairer:
         self._before: Mapping[str, MapView] | None = None
         """The maps before the `reconfigure`. Cleared once they have been compared with the result."""
         self._waiting: frozenset[str] = frozenset()
-        """The LUNs that retain an option or have drifted, until a path is back."""
+        """The LUNs that have drifted or lack their settings, until a path is back."""
 
     @property
     def awaiting_paths(self) -> frozenset[str]:
@@ -93,7 +93,6 @@ class MapRepairer:
         """
         if plan.live is None:
             return [], frozenset()
-        self._waiting = frozenset(plan.queueing)
         try:
             pending, live = await self._load(), self._daemon.last or plan.live
             if self._before is not None and not (pending or plan.force) and await self._is_unharmed(plan.live, live):
@@ -106,10 +105,10 @@ class MapRepairer:
                 live = await self._run_due_repairs(live)
         except PathmeshError:
             live = self._daemon.last or plan.live
-        drift = find_drift(plan.target.rendered.main, live)
+        drift = find_drift(plan.main_in_effect, live)
         drift.update({wwid: {"table": cause} for wwid, cause in self._abandoned_repairs(live).items()})
-        drift.update({wwid: {"no_path_retry": queued_io_message(live.names[wwid])} for wwid in plan.queueing if wwid in live.names})
-        self._waiting |= {wwid for wwid in drift if not is_usable(live.maps[wwid])}  # a returning path may end the drift
+        self._waiting = frozenset(wwid for wwid in drift if not is_usable(live.maps[wwid]))  # a returning path may end the drift
+        self._waiting = self._waiting.union(await self._guard.rejected())
         risks = await self._guard.activation.risks(drift)
         notes = [_drift_note(wwid, live.names[wwid], differences, risks.get(wwid)) for wwid, differences in sorted(drift.items())]
         return [*notes, *await outage_notes(self._guard.activation, live)], frozenset(drift)
@@ -159,7 +158,8 @@ class MapRepairer:
             repair = repair_rules.after_reconfigure(previous, before.get(wwid), view) if reconfigured else previous
             if wwid in renamed:
                 repair = PendingRepair(lags=True)
-            if wwid in plan.target.allow_list and has_stale_queueing(view.map) and not _is_meant_to_queue(plan, live, wwid):
+            is_ours = wwid in plan.target.allow_list or wwid in plan.host.kept_values
+            if is_ours and has_stale_queueing(view.map) and not _is_meant_to_queue(plan, live, wwid):
                 repair = msgspec.structs.replace(repair, ends_queueing=True)
             changed[wwid] = repair
         await self._store(changed)

@@ -3,16 +3,17 @@
 Path groups are not compared here: `apply.reconcile.maps.repair_rules` repairs them, and reports those that it cannot repair.
 """
 
-from collections.abc import Iterator, Mapping, Set
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from apply.cells.apply_outcome import ApplyError
 from apply.files.render import OVERRIDES_DROP_IN, rendered_text
 from apply.multipathd.map_states import MapState, MapStates, PathState
-from apply.multipathd.topology import QUEUE_FEATURE, DaemonSnapshot
+from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.desired import abbreviate_names
 from apply.reconcile.maps.sizes import map_title
 from apply.reconcile.plan import Plan
+from apply.syntax.queueing import QUEUE_FEATURE
 from store.codes.entry import Code
 from store.codes.finding import Finding, finding
 from store.codes.host import MAP_CHANGED, MAP_HARMED
@@ -25,14 +26,12 @@ class SideEffect(NamedTuple):
     code: Code
     text: str
     former_queueing: str = ""
+    hint: str = ""
 
 
-def side_effects(plan: Plan, before: MapStates, after: MapStates, forced_with_stale_paths: Set[str] = frozenset()) -> list[Finding]:
+def side_effects(plan: Plan, before: MapStates, after: MapStates) -> list[Finding]:
     """Return a note for each unrequested difference between the two snapshots. The sizes of paths are not compared."""
     notes = []
-    for wwid in sorted(forced_with_stale_paths & before.maps.keys()):
-        message = f"a forced apply may have sent writes of {map_title(wwid, before.maps[wwid])} to another disk through a stale path"
-        notes.append(Finding(MAP_HARMED, message, "Check the data of any disk that has received this LUN's number", ids=(wwid,)))
     changed = changed_keys(before.maps, after.maps) | changed_keys(before.paths, after.paths)
     for wwid in sorted(changed & before.maps.keys()):
         old, new = before.maps[wwid], after.maps.get(wwid)
@@ -43,7 +42,7 @@ def side_effects(plan: Plan, before: MapStates, after: MapStates, forced_with_st
             changes = [*_map_changes(plan, wwid, old, new), *_path_changes(old_paths, new_paths)]
         for change in changes:
             message = f"side effect of an apply on {map_title(wwid, old)}: {change.text}"
-            notes.append(Finding(change.code, message, ids=(wwid,), former_queueing=change.former_queueing))
+            notes.append(Finding(change.code, message, change.hint, ids=(wwid,), former_queueing=change.former_queueing))
     for wwid in sorted(after.maps.keys() - before.maps.keys()):
         # A LUN that had no path before has arrived in the meantime, and would have got its map without the apply.
         if wwid in before.paths and wwid not in plan.names and not (plan.target.empty or _is_leaving(plan, wwid)):
@@ -81,6 +80,8 @@ def _map_changes(plan: Plan, wwid: str, old: MapState, new: MapState) -> Iterato
 
 
 def _edits_queueing(plan: Plan, wwid: str) -> bool:
+    if wwid in plan.keeping.kept or wwid in plan.host.kept_values:
+        return True
     texts = [rendered_text(files.get(OVERRIDES_DROP_IN)) for files in (plan.host.saved, plan.target.rendered.files)]
     if texts[0] != texts[1] and any(word in text for text in texts for word in ("no_path_retry", QUEUE_FEATURE)):
         return True
@@ -118,6 +119,7 @@ def _path_changes(old: Mapping[str, PathState], new: Mapping[str, PathState]) ->
     if reinstated := [device for device, path in old.items() if path.marginal and device in new and not new[device].marginal]:
         yield SideEffect(MAP_CHANGED, f"multipathd no longer treats {abbreviate_names(reinstated)} as marginal")
     if lost := old.keys() - new.keys():
-        yield SideEffect(MAP_CHANGED, f"multipathd no longer uses {abbreviate_names(lost)}")
+        hint = "If the map needs these paths, run `multipathd show blacklist` <place:on that node> to find the rule that excludes them"
+        yield SideEffect(MAP_CHANGED, f"multipathd no longer uses {abbreviate_names(lost)}", hint=hint)
     if gained := existing & (new.keys() - old.keys()):
         yield SideEffect(MAP_CHANGED, f"multipathd now also uses {abbreviate_names(gained)}")

@@ -9,10 +9,11 @@ from typing import NamedTuple
 from apply.cells.unmapped import Cause, Obstacle
 from apply.config.checks.blacklist import FilterRule, PathFilter
 from apply.config.host_facts import ReportedLun
+from apply.files.find_multipaths import needs_allow_list
 from apply.multipathd.topology import DaemonSnapshot, sanitize
 from apply.options.posix_regex import exact_pattern
 from apply.reconcile.maps.disabled_queueing import array_setting
-from apply.reconcile.maps.persistence import needs_allow_list, next_find_multipaths
+from apply.reconcile.maps.persistence import next_find_multipaths
 from apply.syntax.reader import Statement, read_conf
 
 MAX_ADMITTED = 8

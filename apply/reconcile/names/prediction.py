@@ -27,7 +27,8 @@ class NextMaps:
     def __init__(self, live: DaemonSnapshot, texts: Mapping[str, str]) -> None:
         self._live = live
         roots = [read_incrementally(text) for text in texts.values()]
-        self._files = Statement("", None, children=[section for root in roots for section in root.children])
+        self.files = Statement("", None, children=[section for root in roots for section in root.children])
+        """The sections of all files."""
         self._luns_by_file = [root.luns() for root in roots]
         self._by_model: dict[tuple[str, str, str], Mapping[str, str]] = {}
 
@@ -35,8 +36,12 @@ class NextMaps:
         """Return the settings of a LUN. Those of its array are left out if the host does not see it."""
         model = self._live.array_of(wwid)
         if model not in self._by_model:
-            self._by_model[model] = next_array_settings(self._live.config, self._files, *model)
-        settings = dict(self._by_model[model])
+            self._by_model[model] = next_array_settings(self._live.config, self.files, *model)
+        return {**self._by_model[model], **self.own_settings(wwid)}
+
+    def own_settings(self, wwid: str) -> dict[str, str]:
+        """Return the settings of a LUN's own sections."""
+        settings: dict[str, str] = {}
         for luns in self._luns_by_file:
             settings.update(luns.get(wwid, {}))
         return settings

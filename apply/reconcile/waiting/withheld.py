@@ -1,8 +1,7 @@
 """The division of a configuration into the part that takes nothing from the host, and the changes that need consent.
 
-A change is withheld if it removes a LUN or an option, renames a map, or may make queued I/O fail sooner. The managed files do not
-show the value that an array or the host's own files contribute. A new value for the queueing is therefore withheld unless it is
-the longest possible one, or replaces a shorter one in the same section.
+A change is withheld if it removes a LUN or an option, or renames a map. Shorter queueing needs no rule here, because a map in use keeps
+its time on such a node (`apply.reconcile.harms.comparison`).
 """
 
 import re
@@ -19,28 +18,18 @@ from store.codes.host import PRUNE_DEFERRED
 from store.errors import abbreviate_list
 
 _MAX_LISTED = 5
-_LONGEST_QUEUEING: Mapping[str, Collection[str]] = {
-    "no_path_retry": ("queue",),
-    "dev_loss_tmo": ("infinity",),
-    "polling_interval": (),  # `no_path_retry` counts these intervals
-    "flush_on_last_del": ("never",),
-    "queue_without_daemon": ("yes",),
-    "features": (),
-}
-"""The keywords that decide how long I/O is queued, each with the values that never shorten that time."""
-_RISKY_IN_OVERRIDES = frozenset({*_LONGEST_QUEUEING, "blacklist", "alias", "alias_prefix", "user_friendly_names"})
+_RISKY_IN_OVERRIDES = frozenset({"blacklist", "alias", "alias_prefix", "user_friendly_names"})
 
 
 @dataclass(frozen=True)
 class PresentState:
     """What the host has: the verified `files`, and the WWIDs of the `owned` allow-list lines.
 
-    `mapped` are the LUNs that have a map. `renamed` are those of them that the files lack, and whose map would get another name.
+    `renamed` are the LUNs that the files lack, and whose map would get another name.
     """
 
     files: Mapping[str, RenderedFile]
     owned: Collection[str] = ()
-    mapped: Collection[str] = ()
     renamed: Collection[str] = ()
 
 
@@ -90,14 +79,12 @@ def _merged_luns(
     taken = {section.get("alias", wwid) for wwid, section in luns.items()}
     for wwid in sorted(wanted.luns.keys() - saved.luns.keys()):
         name = _name(wwid, wanted)
-        section = wanted.luns[wwid]
-        may_shorten = any(_may_shorten(keyword, None, value) for keyword, value in section.items())
         if name in taken:
             withheld.append(f"give the name {name} to {wwid}")
-        elif wwid in present.renamed or (wwid in present.mapped and may_shorten):
-            withheld.append(f"change the name or the queueing of the existing map of {name}")
+        elif wwid in present.renamed:
+            withheld.append(f"change the name of the existing map of {name}")
         else:
-            luns[wwid] = section
+            luns[wwid] = wanted.luns[wwid]
     return luns
 
 
@@ -120,16 +107,7 @@ def _withheld_change(subject: str, keyword: str, old: str | None, new: str | Non
         return ""
     if keyword == "alias":
         return f"rename {subject} to {new or 'its WWID'}"
-    if new is None:
-        return f"remove {keyword} {old} from {subject}"
-    return f"set {keyword} of {subject} to {new}" if _may_shorten(keyword, old, new) else ""
-
-
-def _may_shorten(keyword: str, old: str | None, new: str) -> bool:
-    if keyword not in _LONGEST_QUEUEING or new in _LONGEST_QUEUEING[keyword] or old == "fail":
-        return False
-    is_longer = old is not None and old.isdecimal() and new.isdecimal() and int(new) >= int(old)
-    return not is_longer
+    return f"remove {keyword} {old} from {subject}" if new is None else ""
 
 
 def _with_files(rendered: Rendered, main: MainFile, saved: Mapping[str, RenderedFile], withheld: list[str]) -> Rendered:

@@ -9,12 +9,13 @@ from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.files.allow_list import AllowList
 from apply.files.friendly_names import parse_bindings
 from apply.files.render import hashes_of
+from apply.multipathd.map_states import MapStates
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, Topology
 from apply.reconcile import probes
 from apply.reconcile.desired import find_changes, wanted_names
 from apply.reconcile.journal import CommittedFiles, JournalState, OwnedLine
 from apply.reconcile.observation import FreeTimers, Observation
-from apply.reconcile.plan import Action, Decision, Mode, Plan
+from apply.reconcile.plan import Action, Mode, Plan
 from apply.reconcile.planner import plan_apply
 from apply.syntax.reader import read_confs
 from apply.volumes.names.model import RenameVerdict
@@ -33,13 +34,19 @@ BARE_HOST = Observation(
     conf_dir=Path("/etc/multipath/conf.d"),
     accept_renames=False,
     mirror_error="",
+    allow_list_file=Path("/etc/multipath/wwids"),
+    fingerprint="verified",
+    root_maps=frozenset(),
+    rejected_maps=(),
+    working_since={},
     timers=FreeTimers(),
     now=1000.0,
 )
 _IDLE_ANSWERS = {
     probes.RENAME_VERDICTS: lambda renames: {rename.wwid: RenameVerdict() for rename in renames},
     probes.REGISTERED_KEYS: lambda _: [],
-    probes.RECONFIGURE_RISKS: lambda _: Decision(),
+    probes.MAP_STATES: lambda _: MapStates({}, {}),
+    probes.KERNEL_LUNS: lambda _: ((), ()),
 }
 
 
@@ -84,7 +91,6 @@ class ModelHost:
     def plan(self, desired, mode=Mode.NORMAL, answers=()):
         own = {
             probes.SNAPSHOT: self.snapshot,
-            probes.RESUMED_SNAPSHOT: self.snapshot,
             probes.BINDINGS: lambda _: parse_bindings(self.files.bindings),
             probes.MAP_USERS: lambda names: {wwid: (name, self.users[wwid]) for wwid, name in names.items() if wwid in self.users},
             probes.RENAME_VERDICTS: lambda renames: {rename.wwid: self._verdict(rename.wwid) for rename in renames},

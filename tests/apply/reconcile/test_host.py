@@ -328,7 +328,7 @@ async def test_a_map_in_use_that_is_configured_no_more_is_watched_too(host: Rest
     async with host.running():
         await host.converge(desired(Lun(A), Lun(E)))
         host.timing = IMPATIENT
-        outcome = await host.converge(desired(Lun(A), digest="bad", overrides=DEVNODES))
+        outcome = await host.converge(desired(Lun(A), digest="bad", overrides='overrides {\npath_selector "unknown 0"\n}\n'))
         assert {e.wwid for e in outcome.errors if e.code == "reconfigure-failed"} == {A, E}
         assert OVERRIDES_DROP_IN not in host.files() and (await host.names()).keys() == {A, E}
 

@@ -9,13 +9,11 @@ from apply.config.model import Lun
 from apply.files.friendly_names import friendly_names_file, names_in_drop_in
 from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, RenderedFile, hashes_of
 from apply.multipathd.client import DaemonDown, NotInstalled
-from apply.multipathd.topology import DaemonPath, Map, PathGroup, Topology
 from apply.reconcile import probes
-from apply.reconcile.attempt import build_preview
 from apply.reconcile.journal import CheckerSettings, CheckerTrial, Journal, JournalState, OwnedLine, RejectedChecker
 from apply.reconcile.maps.retiring import check_pruning
 from apply.reconcile.names.keeper import last_refusals
-from apply.reconcile.plan import Action, Decision, Mode, Naming
+from apply.reconcile.plan import Action, Mode, Naming
 from apply.reconcile.preflight import lost_names, name_conflicts
 from apply.volumes.names.model import Rename, RenameVerdict
 from store.codes.finding import Finding
@@ -29,7 +27,7 @@ APPLIED = BARE.after(BARE.plan(DATA))
 SETTINGS = CheckerSettings("", "")
 REJECTED = JournalState(rejected_checkers=(RejectedChecker(CheckerTrial(("LAB", "SAN"), "tur", SETTINGS, None), "rdac", A, "data"),))
 FIRST_RELEASE = JournalState(outcome=ApplyOutcome(ApplyState.FAILED, DATA.digest, errors=(ApplyError(FOREIGN_MAP_AFFECTED, "refused"),)))
-RISK = {probes.RECONFIGURE_RISKS: lambda _: Decision(Action.POSTPONE, (Finding(MAP_AT_RISK, "its paths differ in size"),))}
+RISK = {probes.STALE_PATHS: lambda _: {B: Finding(MAP_AT_RISK, "a path leads to another disk")}}
 OCCUPIED = {probes.OTHER_DEVICES: lambda names: dict.fromkeys(names, Finding(ALIAS_CONFLICT, "occupied"))}
 
 
@@ -38,15 +36,12 @@ def host_with(**fields):
 
 
 def failing(error):
-    def read(_):
-        raise error
-
-    return {probes.RESUMED_SNAPSHOT: read, probes.SNAPSHOT: lambda _: error}
+    return {probes.SNAPSHOT: lambda _: error}
 
 
 EDITED = host_with(installed={MAIN_DROP_IN: RenderedFile(b"# by hand\n", 0o644)})
 NO_TOOLS = failing(NotInstalled("no multipathd"))
-NO_QUESTION = failing(AssertionError("multipathd was asked"))
+NO_QUESTION = {probes.SNAPSHOT: lambda _: pytest.fail("multipathd was asked")}
 CASES = {
     "unknown version": (BARE, replace(DATA, error=DaemonDown("down")), Mode.NORMAL, NO_QUESTION, Action.FAIL),
     "unknown version in a teardown": (APPLIED, replace(desired(), error=DaemonDown("down")), Mode.NORMAL, {}, Action.WRITE),
@@ -65,11 +60,6 @@ CASES = {
     "first release, forced": (host_with(records=FIRST_RELEASE), DATA, Mode.FORCED, {}, Action.WRITE),
     "map at risk": (BARE, DATA, Mode.NORMAL, RISK, Action.POSTPONE),
     "new LUN": (BARE, DATA, Mode.NORMAL, {}, Action.WRITE),
-    "dry run of an edited file": (EDITED, DATA, Mode.DRY_RUN, NO_TOOLS, Action.HOLD),
-    "dry run without a daemon": (BARE, DATA, Mode.DRY_RUN, NO_TOOLS, Action.WITHOUT_DAEMON),
-    "dry run of a rejected checker": (host_with(records=REJECTED), DATA, Mode.DRY_RUN, {}, Action.REFUSE),
-    "dry run of a map at risk": (BARE, DATA, Mode.DRY_RUN, RISK, Action.REFUSE),
-    "dry run repairs nothing": (BARE, DATA, Mode.DRY_RUN, {probes.RESUMED_SNAPSHOT: pytest.fail}, Action.WRITE),
 }
 
 
@@ -170,17 +160,3 @@ def test_a_names_file_that_loses_one_name_and_gains_another_is_written_with_both
     plan = replace(host, files=replace(host.files, installed=interrupted, records=records)).plan(DATA)
     assert names_in_drop_in(plan.changes.install) == {B: "mpathb", C: "mpathc"}
     assert list(plan.changes.install) == [NAMES_DROP_IN, MAIN_DROP_IN]
-
-
-@pytest.mark.parametrize("mode", [Mode.NORMAL, Mode.DRY_RUN])
-@pytest.mark.parametrize(("queued", "action", "retained"), [(A, Action.WRITE, True), (B, Action.POSTPONE, False)])
-def test_queued_io_keeps_its_option_or_postpones_the_plan(mode, queued, action, retained):
-    host = BARE.after(BARE.plan(desired(Lun(A, "data", options={"no_path_retry": "queue"}))))
-    failed = PathGroup(paths=(DaemonPath(dev="sda", dev_t="8:0", dm_st="failed", dev_st="running", chk_st="faulty"),))
-    mpath = Map(uuid=queued, name="data" if queued == A else B, features="1 queue_if_no_path", queueing="-", path_groups=(failed,))
-    live = replace(host.snapshot(), topology=Topology((mpath,)))
-    answers = dict.fromkeys((probes.SNAPSHOT, probes.RESUMED_SNAPSHOT), lambda _: live)
-    plan = replace(host, users={queued: MOUNTED}).plan(desired(Lun(A, "data"), polling_interval="7"), mode, answers)
-    assert plan.decision.action is action
-    shown = build_preview(plan, ()).main
-    assert (shown is not None and b"no_path_retry" in shown.content) == retained

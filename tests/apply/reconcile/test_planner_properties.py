@@ -131,12 +131,3 @@ def test_a_waiting_node_takes_nothing_from_the_maps_that_it_manages(first, histo
         if edit.wanted.waits:
             managed = {wwid: name for wwid, name in host.maps.items() if wwid in host.files.saved_main.luns}
             assert managed.items() <= host.after(plan).maps.items()
-
-
-@thorough
-@given(hosts, histories)
-def test_a_dry_run_has_the_changes_and_the_refusals_of_the_apply(first, history):
-    for host, edit, _ in applies(first, history):
-        plan = host.plan(edit.wanted)
-        dry = host.plan(edit.wanted, Mode.DRY_RUN)
-        assert (dry.changes, dry.naming.renames, dry.decision.refusals) == (plan.changes, plan.naming.renames, plan.decision.refusals)

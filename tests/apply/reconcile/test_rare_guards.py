@@ -83,7 +83,7 @@ def steps_with(**parts):
 
 def map_guard(daemon, stale_paths=None):
     host = make_reconcile_host()
-    return MapGuard(daemon, MemoryRecords(), None, host.sizes, lambda: 0.0, "n1", stale_paths or host.stale_paths, host.activation)
+    return MapGuard(daemon, MemoryRecords(), host.sizes, lambda: 0.0, stale_paths or host.stale_paths, host.activation)
 
 
 @pytest.fixture
@@ -148,7 +148,7 @@ def test_only_a_refusal_for_names_outlasts_the_upgrade_from_the_first_release(co
 
 async def test_a_daemon_that_is_too_slow_for_the_last_check_postpones_the_reconfigure():
     with pytest.raises(ReconfigurePending):
-        await map_guard(ScriptedDaemon(error=DaemonTimeout("no reply"))).before(new_plan(DATA), ())
+        await steps_with(map_guard=map_guard(ScriptedDaemon(error=DaemonTimeout("no reply")))).reload(Attempt.of(new_plan(DATA)))
 
 
 async def test_an_alias_moves_to_another_lun_only_after_its_map_has_released_it():
@@ -165,7 +165,7 @@ async def test_a_rollback_restores_the_files_although_the_daemon_has_ended():
     attempt = Attempt.of(new_plan(DATA, host=observed(installed=saved)))
     attempt.has_reconfigured = True
 
-    async def reload(_):
+    async def reload(_, is_rollback):
         raise DaemonDown("gone")
 
     steps.failpoint = lambda _: None
@@ -183,7 +183,7 @@ async def test_new_names_are_withdrawn_only_if_the_daemon_cannot_have_read_them(
     attempt = Attempt.of(new_plan(DATA, host=observed(records=JournalState(journal))))
     attempt.has_reconfigured = has_reconfigured
     restored = []
-    await steps_with(dropins=SimpleNamespace(restore=restored.append)).withdraw_names(attempt)
+    await steps_with(dropins=SimpleNamespace(restore=restored.append)).withdraw_files(attempt)
     assert bool(restored) == is_restored
 
 

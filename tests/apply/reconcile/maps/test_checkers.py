@@ -9,6 +9,7 @@ from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
 from apply.files.main_file import MainFile
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, LunPaths, Map, PathGroup, Topology
+from apply.reconcile.harms.comparison import RECOVERY_SECONDS
 from apply.reconcile.journal import CheckerSettings, CheckerTrial, Journal, RejectedChecker
 from apply.reconcile.verify import verify_maps
 from apply.reconcile.wanted_state import WantedState
@@ -157,7 +158,10 @@ async def test_the_rollback_keeps_the_queueing_of_a_map_without_a_working_path(h
     assert queueing == "on" if "queue" in (before, after) else int(queueing.split()[0]) >= 60
     assert await host.paths_of_data() == {"tur faulty"}
     host.show()
-    assert (await host.converge(wanted(before))).state is ApplyState.IN_SYNC
+    agent = host.agent()
+    for _ in range(2):
+        assert (await agent.converge(wanted(before))).state is ApplyState.IN_SYNC
+        host.now += RECOVERY_SECONDS
     assert list(host.files()) == ["90-pathmesh.conf"]
 
 

@@ -244,7 +244,7 @@ async def test_queueing_from_the_files_of_the_host_is_restored_after_a_forced_ap
     assert host.commands == []
 
 
-async def test_restoring_queueing_waits_for_io_that_it_would_lose(host: ForeignMapHost) -> None:
+async def test_restoring_queueing_keeps_the_io_that_it_would_lose(host: ForeignMapHost) -> None:
     host.write_local("polling_interval 5")
     host.use(DATA)
     host.use(FOREIGN)
@@ -253,12 +253,8 @@ async def test_restoring_queueing_waits_for_io_that_it_would_lose(host: ForeignM
     host.change("sdab", size_bytes=LARGER)
     host.change(*DEVICES[FOREIGN], state="faulty")
     assert await host.show(FOREIGN, "%Q %f") == f"- {QUEUES}"
-    for now in (False, True):
-        outcome = await host.apply(data(), other("13"), now=now)
-        assert (host.commands, ("waiting-io", FOREIGN) in notes(outcome)) == ([], True)
-    host.change(*DEVICES[FOREIGN], state="ready")
-    await host.apply(data(), other("13"))
-    assert await host.show("data", "%Q") == "5 chk"
+    assert ("queueing-kept", FOREIGN) in notes(await host.apply(data(), other("13")))
+    assert (await host.show("data", "%Q"), await host.show(FOREIGN, "%Q %f")) == ("5 chk", f"on {QUEUES}")
 
 
 async def test_queueing_changed_outside_pathmesh_is_repaired_only_on_request(host: ForeignMapHost) -> None:

@@ -15,7 +15,6 @@ from apply.files.render import render_drop_ins
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.reconcile.desired import DesiredState
-from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
 from apply.volumes.activation.guard import ActivationGuard
@@ -224,146 +223,17 @@ async def test_queueing_ends_with_its_option_and_comes_back_with_it(host: Host) 
 async def test_io_queued_for_a_path_is_never_failed(host: Host) -> None:
     await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}))
     host.sees(failed=["sdaa", "sdab"])
-    for _ in range(2):
-        outcome = await host.converge(Lun(MANAGED))
-        assert (await host.features(MANAGED), outcome.differing) == ("1 queue_if_no_path", {MANAGED})
-        assert "I/O is queued until a path is usable. `multipathd disablequeueing map" in outcome.notes[0].message
-        assert host.commands == []
-    outcome = await host.converge(Lun(MANAGED), polling_interval="7")
-    assert (await host.features(MANAGED), host.commands, outcome.state) == ("1 queue_if_no_path", ["reconfigure"], ApplyState.IN_SYNC)
+    host.used = True
+    for defaults in ({}, {"polling_interval": "7"}):
+        outcome = await host.converge(Lun(MANAGED), **defaults)
+        assert (await host.features(MANAGED), host.commands, outcome.state) == ("1 queue_if_no_path", ["reconfigure"], ApplyState.IN_SYNC)
     host.sees(failed=["sdaa"])
-    await host.converge(Lun(MANAGED), polling_interval="7")
+    host.used = False
+    await host.converge(Lun(MANAGED), polling_interval="9")
     assert await host.features(MANAGED) == "0"
 
 
-async def test_io_queued_for_an_array_failover_is_never_failed(host: Host) -> None:
-    await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}))
-    host.sees(standby=["sdaa", "sdab"])
-    outcome = await host.converge(Lun(MANAGED))
-    assert (await host.features(MANAGED), host.commands, outcome.differing) == ("1 queue_if_no_path", [], {MANAGED})
-    assert "I/O is queued until a path is usable" in outcome.notes[0].message
-    host.sees(standby=["sdaa"])
-    await host.converge(Lun(MANAGED))
-    assert await host.features(MANAGED) == "0"
-
-
-async def test_queueing_that_a_map_has_lost_without_paths_is_reported_and_checked_when_they_return(host: Host) -> None:
-    queue = Lun(MANAGED, options={"no_path_retry": "queue"})
-    await host.converge(queue)
-    host.sees(failed=DEVICES[MANAGED])
-    ask = host.ask
-
-    async def ask_restarted_daemon(command: str) -> str:
-        return (await ask(command)).replace('"queueing" : "on"', '"queueing" : "-"').replace('"1 queue_if_no_path"', '"0"')
-
-    host.ask = ask_restarted_daemon
-    outcome = await host.converge(queue)
-    assert (outcome.differing, host.agent.awaiting_paths, host.commands) == ({MANAGED}, {MANAGED}, [])
-
-
-async def test_foreign_maps_keep_queueing(host: Host) -> None:
-    local = host.paths.conf_dir / "10-local.conf"
-    local.write_text(GROUPED + f'multipaths {{\n\tmultipath {{\n\t\twwid "{BOOT}"\n\t\tno_path_retry "queue"\n\t}}\n}}\n')
-    await host.reconfigure()
-    await host.converge(Lun(MANAGED))
-    local.write_text(GROUPED)
-    await host.converge(Lun(MANAGED), polling_interval="7")
-    assert (await host.features(BOOT), host.commands) == ("1 queue_if_no_path", ["reconfigure"])
-
-
-async def test_an_upgrade_alone_ends_no_queueing(host: Host) -> None:
-    await host.converge(Lun(MANAGED))
-    local = host.paths.conf_dir / "10-local.conf"
-    local.write_text(GROUPED.replace("}", '\tno_path_retry "queue"\n}'))
-    await host.reconfigure()
-    local.write_text(GROUPED)
-    await host.reconfigure()
-    outcome = await host.converge(Lun(MANAGED))
-    assert (host.commands, outcome.differing) == ([], {MANAGED})
-    assert "it still queues I/O when no path is usable, although no_path_retry is not set" in outcome.notes[0].message
-    await host.converge(Lun(MANAGED), force=True)
-    assert await host.features(MANAGED) == "0"
-
-
-async def test_a_map_that_is_renamed_gets_its_other_options_too(host: Host) -> None:
-    await host.converge(Lun(MANAGED))
-    outcome = await host.converge(Lun(MANAGED, "data", options={"path_grouping_policy": "failover"}))
-    assert (await host.groups(MANAGED), outcome.differing) == ([["sdaa"], ["sdab"]], frozenset())
-    assert host.commands == (["reconfigure", 'reload map "data"'] if host.release == "0.9.4" else ["reconfigure"])
-
-
-async def test_a_removed_map_needs_no_repair(host: Host) -> None:
-    await host.converge(Lun(MANAGED))
-    host.sees(failed=["sdaa"])
-    await host.converge(Lun(MANAGED), polling_interval="7")
-    assert MANAGED in await host.records.load("apply.maps")
-    host.sees(absent=["sdaa", "sdab"])
-    assert (await host.converge(Lun(MANAGED), polling_interval="7")).state is ApplyState.IN_SYNC
-    assert MANAGED not in await host.records.load("apply.maps"), "the map is gone and is recreated from all paths"
-
-
-async def test_a_repair_survives_a_crash_before_the_next_check(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    await host.converge(Lun(MANAGED))
-    host.sees(failed=["sdba"])
-    monkeypatch.setattr(MapRepairer, "repair", kill)
-    with pytest.raises(Killed):
-        await host.converge(Lun(MANAGED), polling_interval="7")
-    monkeypatch.undo()
-    await host.converge(Lun(MANAGED), polling_interval="7")
-    host.sees()
-    await host.converge(Lun(MANAGED), polling_interval="7")
-    assert await host.groups(BOOT) == [["sdba", "sdbb"]]
-
-
-async def test_a_map_that_multipathd_does_not_reload_is_reported_and_left_alone(host: Host) -> None:
-    await host.converge(Lun(MANAGED))
-    host.sees(failed=["sdaa"])
-    await host.converge(Lun(MANAGED), polling_interval="7")
-    host.sees()
-    host.refuses = "reload map"
-    commands = []
-    for _ in range(7):
-        outcome = await host.converge(Lun(MANAGED), polling_interval="7")
-        commands += host.commands
-    assert len(commands) == 5
-    assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, {MANAGED})
-    assert "multipathd refuses to reload the map" in outcome.notes[0].message
-
-
-@pytest.mark.parametrize("refuses", ["reload map", ""])
-async def test_a_renamed_map_that_cannot_get_its_selector_fails_the_apply(host, refuses):
-    await host.converge(Lun(MANAGED))
-    host.refuses = refuses
-    fails = bool(refuses) and host.release == "0.9.4"  # later releases need no reload
-    for _ in range(2):
-        outcome = await host.converge(Lun(MANAGED, "data", options={"path_selector": "queue-length 0"}))
-        assert outcome.state is (ApplyState.FAILED if fails else ApplyState.IN_SYNC)
-        assert ["path_selector is" in error.message for error in outcome.errors] == ([True] if fails else [])
-    assert (await host.converge(Lun(MANAGED, "data"))).state is ApplyState.IN_SYNC
-
-
-async def test_the_selector_of_a_renamed_map_may_come_from_another_section(host):
-    await host.converge(Lun(MANAGED))
-    host.refuses = "reload map"
-    (host.paths.conf_dir / "99-local.conf").write_text('overrides {\n\tpath_selector "queue-length 0"\n}\n')
-    outcome = await host.converge(Lun(MANAGED, "data"))
-    assert outcome.state is (ApplyState.FAILED if host.release == "0.9.4" else ApplyState.IN_SYNC)
-
-
-async def test_a_failure_after_an_apply_does_not_fail_the_apply(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    await host.converge(Lun(MANAGED))
-    host.sees(failed=["sdaa"])
-    await host.converge(Lun(MANAGED), polling_interval="7")
-    host.sees()
-    host.refuses = f'show map "{MANAGED}"'
-    assert (await host.converge(Lun(MANAGED), polling_interval="7")).state is ApplyState.IN_SYNC
-    monkeypatch.setattr(host.records, "change", unwritable)
-    host.refuses = ""
-    assert (await host.converge(Lun(MANAGED), polling_interval="7")).state is ApplyState.IN_SYNC
-    assert await host.groups(MANAGED) == [["sdaa", "sdab"]]
-
-
-async def test_queued_io_on_a_foreign_map_delays_the_apply(host: Host) -> None:
+async def test_a_foreign_map_that_queues_without_a_setting_goes_on_queueing(host: Host) -> None:
     local = host.paths.conf_dir / "10-local.conf"
     local.write_text(GROUPED.replace("}", '\tno_path_retry "queue"\n}'))
     await host.reconfigure()
@@ -372,11 +242,8 @@ async def test_queued_io_on_a_foreign_map_delays_the_apply(host: Host) -> None:
     host.sees(failed=["sdba", "sdbb"])
     host.used = True
     outcome = await host.converge(Lun(MANAGED))
-    assert (outcome.state, [error.code for error in outcome.errors], host.commands) == (ApplyState.PENDING, ["waiting-io"], [])
-    assert f"`multipathd disablequeueing map {BOOT}`" in outcome.errors[0].hint
+    assert (outcome.state, outcome.kept_queueing[BOOT].retries) == (ApplyState.IN_SYNC, "queue")
     assert await host.features(BOOT) == "1 queue_if_no_path"
-    await host.client.ask(f"disablequeueing map {BOOT}")
-    assert (await host.converge(Lun(MANAGED))).state is ApplyState.IN_SYNC
 
 
 async def test_removal_of_a_hanging_lun_waits_only_while_it_is_in_use(host: Host) -> None:

@@ -34,9 +34,7 @@ def divide(old: DesiredState, new: DesiredState, **host: Any) -> tuple[DesiredSt
         (lun(), lun(alias=None), True),
         (lun(alias=None), lun(), True),
         (lun(no_path_retry="queue"), lun(), True),
-        (lun(no_path_retry="queue"), lun(no_path_retry="120"), True),
-        (lun(no_path_retry="120"), lun(no_path_retry="12"), True),
-        (lun(), lun(no_path_retry="12"), True),
+        (lun(no_path_retry="120"), lun(no_path_retry="12"), False),
         (lun(failback="manual"), lun(), True),
         (lun(no_path_retry="12"), lun(no_path_retry="120"), False),
         (lun(no_path_retry="fail"), lun(no_path_retry="12"), False),
@@ -54,10 +52,8 @@ def test_a_change_of_one_lun(old: Lun, new: Lun, is_withheld: bool) -> None:
     ("new", "host", "is_added"),
     [
         (lun(B, "b", no_path_retry="fail"), {}, True),
-        (lun(B, "b"), {"mapped": [B]}, True),
         (lun(B, "a"), {}, False),
-        (lun(B, "b"), {"mapped": [B], "renamed": [B]}, False),
-        (lun(B, "b", no_path_retry="fail"), {"mapped": [B]}, False),
+        (lun(B, "b"), {"renamed": [B]}, False),
     ],
 )
 def test_a_new_lun_takes_nothing_from_an_existing_map(new: Lun, host: Any, is_added: bool) -> None:
@@ -65,8 +61,8 @@ def test_a_new_lun_takes_nothing_from_an_existing_map(new: Lun, host: Any, is_ad
     assert (harmless.allow_list, len(withheld)) == (({A, B}, 1) if is_added else ({A}, 2))
 
 
-@pytest.mark.parametrize("new", ["", "overrides {\n\tno_path_retry queue\n}\noverrides {\n\tno_path_retry fail\n}\n"])
-def test_overrides_that_may_end_the_queueing_are_withheld(new: str) -> None:
+@pytest.mark.parametrize("new", ["", "overrides {\n\tno_path_retry queue\n}\nblacklist {\n\tdevnode sda\n}\n"])
+def test_overrides_that_lose_a_line_or_may_hide_a_disk_are_withheld(new: str) -> None:
     old = state(lun(), overrides="overrides {\n\tno_path_retry queue\n}\n")
     harmless, withheld = divide(old, state(lun(), overrides=new))
     assert withheld and harmless.rendered.files[OVERRIDES_DROP_IN] == old.rendered.files[OVERRIDES_DROP_IN]
@@ -83,23 +79,12 @@ def states(draw: Any) -> DesiredState:
     return state(*(lun(wwid, alias, **draw(OPTIONS)) for wwid, alias in zip(wwids, aliases, strict=False)), **draw(OPTIONS))
 
 
-def queueing(desired: DesiredState, wwid: str) -> int | None:
-    main = desired.rendered.main
-    value = main.luns[wwid].get("no_path_retry", main.defaults.get("no_path_retry"))
-    return QUEUEING.index(value) if value else None
-
-
 @given(states(), states())
-def test_the_harmless_part_removes_renames_and_shortens_nothing(old: DesiredState, new: DesiredState) -> None:
-    harmless, withheld = divide(old, new, mapped=old.allow_list)
+def test_the_harmless_part_removes_and_renames_nothing(old: DesiredState, new: DesiredState) -> None:
+    harmless, withheld = divide(old, new)
     assert withheld or harmless is new
     for wwid in old.allow_list:
         assert harmless.rendered.main.luns[wwid].get("alias") == old.rendered.main.luns[wwid].get("alias")
-        before = queueing(old, wwid)
-        after = queueing(harmless, wwid)
-        if before is None:  # the array's own value is unknown
-            assert after in (None, QUEUEING.index("queue"))
-        else:
-            assert after >= before
+        assert old.rendered.main.options_of(wwid).keys() <= harmless.rendered.main.options_of(wwid).keys()
     names = [section.get("alias", wwid) for wwid, section in harmless.rendered.main.luns.items()]
     assert len(set(names)) == len(names)

@@ -7,7 +7,7 @@ import pytest
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun, Model
 from apply.files.render import render_drop_ins
-from apply.reconcile.desired import DesiredState
+from apply.reconcile.desired import Choices, DesiredState
 
 pytestmark = pytest.mark.anyio
 
@@ -26,7 +26,7 @@ def state(own=None, defaults=None, overrides="", *, contested=(), **intervals):
     lun = Lun(A, alias="db", options={"no_path_retry": own} if own else {})
     model = Model(defaults=intervals | ({"no_path_retry": defaults} if defaults else {}), luns={A: lun}, overrides=overrides, empty=False)
     rendered = render_drop_ins(model, digest="d", tools_version=(0, 9, 4))
-    return DesiredState("d", rendered, model.enabled_wwids, may_remove=True, contested=frozenset(contested))
+    return DesiredState("d", rendered, model.enabled_wwids, may_remove=True, choices=Choices(model.luns, frozenset(contested)))
 
 
 async def apply(host, desired):
@@ -62,7 +62,7 @@ async def test_a_map_in_use_keeps_its_longer_queueing_until_the_conflict_ends(ho
     host.asked.clear()
     host.points.clear()
     assert await apply(host, contested) == (value, True) and host.reconfigures == 0 and not host.points
-    assert await apply(host, replace(contested, contested=frozenset())) == (winner.get("own"), False)
+    assert await apply(host, replace(contested, choices=Choices())) == (winner.get("own"), False)
 
 
 @pytest.mark.parametrize(
@@ -81,12 +81,20 @@ async def test_the_winner_applies_to_an_unused_map_and_if_it_shortens_nothing(ho
     assert await apply(host, state(**winner, contested=[A])) == (winner.get("own"), False)
 
 
-async def test_a_luns_own_count_lasts_as_long_at_the_winners_interval_and_an_admin_can_shorten_it(host):
+async def test_a_luns_own_count_lasts_as_long_at_the_winners_interval_and_an_admin_can_turn_it_off(host):
     await apply(host, state(own="60", polling_interval="10"))
     host.used[A] = "open"
-    sides = ({"polling_interval": "10"}, {"polling_interval": "2"})
-    for own, expected in (("60", ("300", True)), ("60", ("300", True)), ("6", ("30", True)), ("fail", ("fail", False))):
-        assert await apply(host, replace(state(own=own, polling_interval="2"), contested_defaults=sides)) == expected
+    for own, expected in (("60", ("300", True)), ("60", ("300", True)), ("400", ("400", False)), ("fail", ("fail", False))):
+        wanted = state(own=own, polling_interval="2")
+        choices = replace(wanted.choices, is_shared_contested=True, is_interval_contested=True)
+        assert await apply(host, replace(wanted, choices=choices)) == expected
+
+
+async def test_an_admin_can_shorten_a_luns_own_count_if_the_interval_is_not_in_conflict(host):
+    await apply(host, state(own="60"))
+    host.used[A] = "open"
+    wanted = state(own="6")
+    assert await apply(host, replace(wanted, choices=replace(wanted.choices, is_shared_contested=True))) == ("6", False)
 
 
 async def test_a_conflict_about_another_lun_keeps_nothing(host):
