@@ -100,7 +100,8 @@ def _other_changes(body: "OwnRenderJson") -> Iterator[str]:
 @click.option(
     "--allow-removals",
     is_flag=True,
-    help="With --now: also remove, rename and shorten what a restored node, or a node of a new cluster, has kept on its host.",
+    help="With --now: also remove, rename and shorten what a restored node, or a node of a new cluster, has kept on its host. "
+    "Go on with an apply that waits for a map, if its step names this option.",
 )
 @click.pass_obj
 def apply(console: Console, now: bool, force: bool, allow_removals: bool) -> None:

@@ -282,9 +282,9 @@ async def unwritable(kind: str, *_: object) -> None:
 async def test_the_maps_are_read_once_more_only_if_one_is_not_in_order(host: Host) -> None:
     await host.converge(Lun(MANAGED))
     await host.converge(Lun(MANAGED, options={"no_path_retry": "5"}))
-    assert host.commands == ["reconfigure"] and host.asked.count("show maps json") == 2
+    assert host.commands == ["reconfigure"] and host.asked.count("show maps json") == 3  # the plan, the last look, the verification
     await host.converge(Lun(MANAGED, alias="other", options={"no_path_retry": "5"}))
-    assert host.asked.count("show maps json") > 2
+    assert host.asked.count("show maps json") > 3
 
 
 async def test_a_snapshot_from_before_the_reconfigure_is_not_used_for_repairs(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -296,10 +296,10 @@ async def test_a_snapshot_from_before_the_reconfigure_is_not_used_for_repairs(ho
         if command == "reconfigure" and not host.commands:
             host.asked.append("put off")
             return "ok"
-        if command == "show daemon" and host.asked.count("show maps json") == 2 and host.commands == ["put off"]:
+        if command == "show daemon" and host.asked.count("show maps json") == 3 and host.commands == ["put off"]:
             await host.reconfigure()
         return await ask(command)
 
     monkeypatch.setattr(host, "ask", late)
     await host.converge(Lun(MANAGED))
-    assert host.asked.count("show maps json") > 2 and "queue_if_no_path" not in await host.features(MANAGED)
+    assert host.asked.count("show maps json") > 3 and "queue_if_no_path" not in await host.features(MANAGED)
