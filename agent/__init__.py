@@ -5,5 +5,5 @@ The agent connects `gossip` (replication), `store` (data) and `apply` (the host)
 `agent.main`.
 """
 
-__version__ = "0.2.0+source"  # the build puts the version from git here
+__version__ = "0.3.0+source"  # the build puts the version from git here
 __all__ = ["__version__"]

@@ -102,7 +102,7 @@ def tree(tmp_path):
 
 
 def test_the_version_grows_with_each_commit_whatever_the_clock_does(tree):
-    seen = [Version("0.1.20270105181538"), Version(__version__), version(tree)]
+    seen = [Version("0.2.20270110012529"), Version(__version__), version(tree)]
     for later in (0, 0, -500, 1, 86_400):
         git(tree, "commit", "--allow-empty", "-m", "more", at=1_800_000_000 + later)
         seen.append(version(tree))
@@ -112,7 +112,7 @@ def test_the_version_grows_with_each_commit_whatever_the_clock_does(tree):
 
 def test_each_kind_of_checkout_has_the_version(tree, tmp_path):
     git(tree, "commit", "--allow-empty", "-m", "more", at=1_800_000_001)
-    wanted = Version(f"0.2.20270115080001.0+g{git(tree, 'rev-parse', 'HEAD')[:7]}")
+    wanted = Version(f"0.3.20270115080001.0+g{git(tree, 'rev-parse', 'HEAD')[:7]}")
     git(tree, "clone", "--depth=1", tree.as_uri(), "../shallow")
     git(tree, "worktree", "add", "../worktree")
     git(tree, "archive", "-o", "../archive.zip", "HEAD")
