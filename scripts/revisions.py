@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 CHECKOUT = Path(__file__).parents[1]
-PREVIOUS_RELEASE = "7e8c65a0"
+PREVIOUS_RELEASE = "10e54279"
 """The oldest commit beside which this version works in a cluster."""
 PACKAGES = ("agent", "apply", "gossip", "store")
 

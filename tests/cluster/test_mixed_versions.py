@@ -15,7 +15,7 @@ from tests.support.list_filters import assert_filters_work
 
 pytestmark = [pytest.mark.slow, pytest.mark.nightly]
 
-TOO_OLD = "9425090d"
+TOO_OLD = "7e8c65a0"
 SECONDS = 120
 GRACE_SECONDS = 45
 """Longer than a restart takes on a busy machine."""
@@ -129,25 +129,6 @@ def test_both_clients_work_with_both_agents_and_an_upgrade_repeats_no_alert(tmp_
         san.restore()
         san.write()
         wait_for("the new agents report the end", lambda: inbox.read()[-1]["kind"] == "resolved", SECONDS)
-
-
-def test_nvmeof_storages_wait_for_the_upgrade_of_the_last_node(tmp_path):
-    add = ("storage", "add", "nvmeof", "fabric", "subsysnqn=nqn.2014-08.com.example:a", "portals=127.0.0.1")
-    raise_level = ("cluster", "level", "--raise", "11")
-    with old_cluster(PREVIOUS_RELEASE, tmp_path, SimulatedSan(tmp_path, 2, luns=1)) as (cluster, _):
-        new, old = cluster.nodes
-        restart(cluster, new)
-        for command, cause in (
-            (add, "level 11"),
-            (("storage", "allow", "nqn.2014-08.com.example:a@127.0.0.1"), "level 11"),
-            (raise_level, "n2"),
-        ):
-            refused = new.run(*command, check=False)
-            assert refused.returncode == 1 and cause in " ".join(refused.stderr.split()), refused.stderr
-        restart(cluster, old)
-        wait_for("the level can be raised", lambda: new.run(*raise_level, check=False).returncode == 0, SECONDS, 0.5)
-        new.run(*add)
-        wait_for("both nodes have the storage", lambda: "fabric" in old.run("storage", "ls").stdout, SECONDS, 0.5)
 
 
 @pytest.mark.parametrize("way_out", ["upgrade", "retire"])

@@ -17,7 +17,7 @@ def stored(node):
     return node.get("/v1/cluster/level")["level"], node.get("/v1/config")["digest"]
 
 
-@pytest.mark.parametrize(("release", "level"), [("119270db", 3), ("f55e4791", 9), (PREVIOUS_RELEASE, 10)])
+@pytest.mark.parametrize(("release", "level"), [("119270db", 3), ("f55e4791", 9), ("7e8c65a0", 10), (PREVIOUS_RELEASE, 11)])
 def test_a_state_and_its_backup_open_at_their_level_and_no_host_changes(release, level, tmp_path):
     def codes():
         return {code for node in cluster.nodes for code, _ in problems(node)}

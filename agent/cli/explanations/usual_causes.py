@@ -248,7 +248,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "trial-open": "A command with --canary was interrupted or could not decide, and no admin has ended its trial.",
     "conflicts": "The same section was changed on two nodes at the same time, or on both sides of a network partition.",
     "config-behind": "The cluster is partly upgraded, and an upgraded node made a new kind of change.",
-    "node-too-old": "The node runs a version from before 0.1.20270105181538 (commit 7e8c65a0), and has not been upgraded yet.",
+    "node-too-old": "The node runs a version from before 0.2.20270110012529 (commit 10e54279), and has not been upgraded yet.",
     "level-above": "This node was downgraded after the cluster's feature level was raised.",
     "diverged": (
         "Only one node compacted the record of a removal, a checkpoint is damaged, or a node signed two changes with one change ID."

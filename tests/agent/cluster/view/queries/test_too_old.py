@@ -7,8 +7,6 @@ from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.report.cluster import run_audit
 from agent.features.tasks.edits import create_task
 from agent.features.tasks.plans import plan_rescan, plan_resize
-from apply.cells.audit.autostart_guests import AutostartFacts
-from apply.cells.audit.facts import facts_cell
 from store.errors import PathmeshError
 from store.health.cells import NODE_FACTS, Cell
 from store.health.matrix import Freshness
@@ -19,14 +17,12 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
 
-UNREAD = facts_cell(AutostartFacts.SUBJECT, None, "the agent has just started")
-
 
 def reporting(**facts):
     return Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", **facts})
 
 
-OLD = reporting(version="0.1.20270104090839.0+g9425090")
+OLD = reporting(version="0.1.20270105181538.0+g7e8c65a")
 
 
 @pytest.fixture
@@ -49,12 +45,12 @@ def make_offline(site, monkeypatch):
         ([], False),
         ([node_facts_cell()], False),
         ([reporting(series="0.3", version="0.3.0+source")], False),
-        ([reporting(version="0.1.20270105181538.0+g7e8c65a")], False),
-        ([reporting(version="0.1.20270105181537.9+g0000000"), UNREAD], True),
-        ([reporting(version="0.1.1+source"), UNREAD], False),
+        ([reporting(series="0.2", version="0.2.20270110012529.0+g10e5427")], False),
+        ([reporting(series="0.2", version="0.2.20270110012528.9+g0000000")], True),
+        ([reporting(series="0.2", version="0.2.0+source")], False),
+        ([OLD], True),
         ([reporting(version="0.1.1+source")], True),
-        ([reporting(version="0.1.0"), UNREAD], True),
-        ([reporting(), UNREAD], True),
+        ([reporting()], True),
     ],
 )
 def test_the_last_report_decides(cells, expected):
