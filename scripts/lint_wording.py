@@ -23,7 +23,7 @@ STORED_DATA_READERS = {
     "agent/features/audit/checks/core/reported_doubts.py": "the doubts in a node's facts, which the previous release has only as sentences",
     "agent/features/incidents/change_words.py:read_change": "incidents store a change as one line",
     "agent/features/incidents/old_names.py:without_misleading_names": "incidents store their steps as sentences, with the maps' names",
-    "agent/cluster/view/reported_cells.py:node_facts": "the note that the previous release sends with its grouped maps",
+    "agent/cluster/view/reported_cells.py:node_facts": "the note beside the grouped maps in the stored health of the series 0.1",
     "store/codes/finding.py:decode_note": "a cell has the code of a note before its message",
     "store/codes/hints.py:with_released_marks": "the previous release's hints have the place of a command only as words",
     "store/replica/snapshot_merge.py:reason_and_user": "the stored reason of a late edit",

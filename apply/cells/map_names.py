@@ -83,7 +83,7 @@ class MapNameFacts(Facts, frozen=True):
     local_aliases: Mapping[str, str] = {}
     """The aliases in the host's own files, by WWID. They apply to the LUNs for which Pathmesh sets none."""
     cluster_tools: Mapping[str, Sequence[str]] | None = None
-    """The cluster tools that use a map's name, by WWID. An empty mapping is a marker for the previous release."""
+    """The cluster tools that use a map's name, by WWID."""
     filters: LvmFilters | None = None
     filtered: Mapping[str, Sequence[FilteredDevice]] = {}
     """The devices of the LUNs on which a new name may change the filters' verdict, by WWID."""

@@ -25,7 +25,7 @@ from store.limits import limit
 PAGE_SLOTS = 16
 MAX_SLOTS = limit("luns_per_node")
 UNREADABLE_MAPS_NOTE = encode_note(LEVEL_ABOVE, "the node uses a format that this agent cannot read, so its maps are not reported")
-"""The note that a reader adds if it cannot read all maps. The previous release always sends it, so a reader hides it otherwise."""
+"""The note that a reader adds if it cannot read all maps. The stored health of the series 0.1 has it, so a reader hides it otherwise."""
 _MAX_LUN_BYTES = limit("cell_bytes") // PAGE_SLOTS - 64
 _MAX_SITUATION_BYTES = limit("cell_bytes") // 2
 
@@ -56,7 +56,7 @@ class Report(msgspec.Struct, frozen=True):
 
 
 def is_placeholder(cell: CellView) -> bool:
-    """Return whether a cell is the stand-in that the previous release sends beside a grouped LUN. No poll produces its reason."""
+    """Return whether a cell is the stand-in beside a grouped LUN in the stored health of the series 0.1. No poll produces its reason."""
     return cell.reasons == (NOT_REPORTED,)
 
 

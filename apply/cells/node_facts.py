@@ -65,9 +65,6 @@ class NodeFacts(Detail, frozen=True):
     """The family of the host's distribution (see `store.codes.distributions`)."""
     backports: Sequence[str] | UnsetType = UNSET
     """The keywords that multipathd supports although its release is older. UNSET until it has answered."""
-    guarded_tasks: bool | UnsetType = UNSET
-    guarded_writes: bool | UnsetType = UNSET
-    """Both are markers for the previous release (see docs/internals/protocol.md)."""
     omitted_maps: int | UnsetType = UNSET
     """The least number of maps and NVMe subsystems that have no cell, because they exceed a limit or are unreadable."""
     check_interval: int | UnsetType = UNSET

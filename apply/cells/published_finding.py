@@ -1,7 +1,6 @@
 """The form in which cells and stored records carry a finding: its texts, and beside them its typed steps and its parameters.
 
-The previous release reads only the texts, and searches a hint for the markers that docs/internals/protocol.md lists. To keep a cell small,
-a step has no text of its own, but its length in the hint. The steps of the code table are left out.
+To keep a cell small, a step has no text of its own, but its length in the hint. The steps of the code table are left out.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

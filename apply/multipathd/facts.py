@@ -107,8 +107,6 @@ def facts_cell(facts: DaemonFacts, notes: tuple[str, ...], visible: Sequence[Vis
         visible,
         answered=answered,
         series=SERIES,
-        guarded_tasks=True,
-        guarded_writes=True,
         omitted_maps=omitted_maps or UNSET,
     )
     state = "unknown" if unresponsive and facts.state != "busy" else "healthy"

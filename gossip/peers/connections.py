@@ -20,8 +20,6 @@ from store.replica.auth.members import Member, MemberState
 from store.replica.feature_level import TRUST_LEVEL
 from store.series import SERIES
 
-FEATURES = ("early-probes", "early-edits")
-"""Markers for the previous release (see docs/internals/protocol.md)."""
 HELLO_TIMEOUT_MS = 5_000
 HELLO_RESEND_MS = 1_000
 CLONE_CONFIRM_MS = SESSION_ACTIVE_MS + 1_000
@@ -180,7 +178,6 @@ class Mesh:
             version_min=codec.VERSION_MIN,
             version_max=codec.VERSION_MAX,
             boot_nonce=identity.boot_nonce,
-            features=FEATURES,
             ask=ask or peer.hello is None,
             hears=peer.sessions.active_session(now_ms),
             series=SERIES,

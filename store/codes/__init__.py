@@ -12,7 +12,7 @@ You can reword any step, because rules read only roles and traits. Follow these 
 - Mark the words that say where a host's command runs, as in `<place:on that node>` (see `store/codes/hints.py`).
 - Build a step that differs between distributions with `for_each_distribution`.
 - Pass a text of a user or a host through `shell_command` or `in_sentence`, so that it cannot become a command.
-- Cells and records carry a hint as a `PublishedFinding` (`apply/cells/published_finding.py`). Keep the previous release's markers in it.
+- Cells and records carry a hint as a `PublishedFinding` (`apply/cells/published_finding.py`).
 
 To add a trait of codes, add a field to `CodeEntry` in `store/codes/entry.py` and its set to `store/codes/table.py`. Then set it on the
 codes that have it. A change of `describes_map`, `stops_io` or `lacks_device` on an existing code can repeat its alerts after an upgrade.

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from store.codes.finding_json import CommandJson, StepJson
 
 BY_HAND_MARKER = "By hand: "
-"""Part of the wire format: every released agent recognizes the alternative in a published hint by these words."""
+"""Part of the wire format: the span of such a step includes these words, and a reader quotes a hint that lacks them."""
 SEPARATOR = ". "
 _QUOTE = "The node advises this, which may include steps that lose data: "
 

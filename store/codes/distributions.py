@@ -106,7 +106,7 @@ def initramfs_step(sentence: Callable[[str], str]) -> Advice:
 
 
 def dracut_command(image: str, release: str) -> str:
-    """Return the command that rebuilds an image. Its form is part of the wire format: the previous release reads it from a note."""
+    """Return the command that rebuilds an image. Its form is part of the wire format, because peers show no other command."""
     return shell_command("dracut", "--force", image, release)
 
 

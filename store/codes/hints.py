@@ -27,7 +27,7 @@ _MARK = re.compile(r"<(place|fixed):([^<>`]*)>")
 _RELEASED_PLACE = re.compile(r"(?<=` )(?:(there|on th(?:is|at) (?:node|host))\b|on (?:each|every) node)")
 
 Marks = tuple[tuple[int, str], ...]
-"""The marks of a template with their positions in it. Cells carry them beside the text, which the previous release shows as it is."""
+"""The marks of a template with their positions in it. Cells carry them beside the text."""
 
 
 def placeholders(hint: str) -> set[str]:

@@ -8,7 +8,7 @@ from typing import Any
 from gossip.causal_stability import MemberClocks
 from gossip.events import EngineEffect, Send
 from gossip.health_streams import HealthStreams
-from gossip.peers.connections import FEATURES, Mesh
+from gossip.peers.connections import Mesh
 from gossip.peers.heartbeats import Heartbeats
 from gossip.peers.peer import Peer
 from gossip.repair.checkpoint_writer import CheckpointWriter
@@ -72,7 +72,7 @@ class Parts:
         self.mesh.on_up(peer, self.now)
         self.heartbeats.failure_detector.link_up(name)
         assert self.mesh.accept_session(peer, nonce[:8], True, self.now)
-        self.mesh.on_hello(peer, Hello(Scribe.cluster, name, peer.actor, 1, 1, nonce, FEATURES), self.now)
+        self.mesh.on_hello(peer, Hello(Scribe.cluster, name, peer.actor, 1, 1, nonce), self.now)
         if met:
             self.pull.record_digest(peer, Digest(self.state.clocks.hash, self.state.replica.registers.state_hash))
         self.heartbeats.record_alive(name, self.now, direct=True)

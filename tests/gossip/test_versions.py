@@ -222,7 +222,7 @@ def test_a_node_whose_messages_all_have_unknown_fields_takes_full_part(mixed: Ma
     w.until(lambda: w.all_see(Freshness.FRESH), 20_000)
     assert switch.extended.keys() >= {kind.__name__ for kind in {*MESSAGE_TYPES.values()} - {Ranges, Alive, Moved, Early, Declined}}
     assert switch.extended[Probe.__name__] and switch.extended[Fetch.__name__]
-    assert {"teleportation"} < set(engine(w, "n1").peers[w.nodes["n3"].member.curve_key].hello.features)
+    assert "teleportation" in engine(w, "n1").peers[w.nodes["n3"].member.curve_key].hello.features
     for node in w.nodes.values():
         assert not node.engine.counters["messages_bad"] and not node.engine.counters["hellos_refused"]
     assert not alarms(w).keys() & {"bad-peer", "diverged", "version-mismatch", "snapshot-refused"}

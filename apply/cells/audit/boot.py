@@ -163,8 +163,6 @@ class BootLunFacts(Facts, frozen=True):
     guests_unknown: str = ""
     platform: str = ""
     """The platform, such as Kubernetes, that attaches volumes to the node."""
-    defers_to_ports: bool = False
-    """A marker for the previous release (see docs/internals/protocol.md)."""
 
 
 class SharedGroup(Detail, frozen=True):

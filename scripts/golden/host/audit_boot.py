@@ -53,9 +53,7 @@ BOOT_SAMPLES: dict[str, Facts] = {
     "boot-claims": DiskClaimFacts(["3600a", "3600b", "3600c"], ["3600a"], ["3600b"], ["3600c"], strict=False),
     "initramfs": InitramfsFacts(True, ["initramfs-stale: /boot/initrd.img-6.1 contains an outdated allow-list (wwids)"]),
     "iscsi-luns": BootLunFacts(groups=[LunGroup(60, luns=["3600a"], only_iscsi=True)]),
-    "spare-sessions": BootLunFacts(
-        [LunGroup(60, luns=["3600a"], only_iscsi=True, spare_sources=("10.0.2.11",))], platform="Kubernetes", defers_to_ports=True
-    ),
+    "spare-sessions": BootLunFacts([LunGroup(60, luns=["3600a"], only_iscsi=True, spare_sources=("10.0.2.11",))], platform="Kubernetes"),
     "examined-groups": SharedGroupFacts(examined=2),
     "iscsid": IscsidFacts(2, stopped=True, firmware_portals=["10.0.3.10:3260"]),
 }

@@ -1,17 +1,16 @@
-"""The findings in cells and records. Their steps arrive typed, and the previous release finds the same roles in their text."""
+"""The findings in cells and records. Their steps arrive typed, and a hint without them is only quoted."""
 
 import subprocess
 from pathlib import Path
-from types import ModuleType, SimpleNamespace
+from types import SimpleNamespace
 
 import msgspec
 import pytest
 
 from agent.host.tasks.passes import repeat_hint
-from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ReportedError
+from apply.cells.apply_outcome import ApplyOutcome
 from apply.cells.node_facts import NodeFacts
 from apply.cells.published_finding import PublishedFinding, merge_reports, read_notes
-from apply.cells.storage import ReportedLoginError
 from apply.cells.tasks import TaskProgress
 from apply.reconcile.maps import sizes
 from apply.tasks.retire.refusals import with_dead_hint
@@ -19,7 +18,7 @@ from apply.tasks.task import Operation
 from scripts.revisions import CHECKOUT, PREVIOUS_RELEASE
 from store.codes.advice import Advice, Role, Step, as_advice
 from store.codes.finding import Finding, decode_note, finding
-from store.codes.host import RETRY_CHECKER, WAITING_IO
+from store.codes.host import WAITING_IO
 from store.codes.retire import RETIRE_HAS_VOLUMES
 from store.codes.table import CONDITIONS, advice_for
 from store.health.detail import read_detail
@@ -35,14 +34,6 @@ def released_file(path):
     return shown.stdout
 
 
-@pytest.fixture(scope="module")
-def released():
-    """The module with which that release reads hints. It imports the others from this version."""
-    module = ModuleType("released_hints")
-    exec(released_file("store/codes/published.py"), module.__dict__)
-    return module
-
-
 def published_advice():
     """Return the table, because any error can bring its code's hint, and the steps with roles that an apply builds itself."""
     state, paths = SimpleNamespace(name="vm", size=2), {"sda": SimpleNamespace(size=1), "sdb": SimpleNamespace(size=3)}
@@ -50,16 +41,6 @@ def published_advice():
     task = SimpleNamespace(wwid="36a", operation=Operation.RETIRE_DEAD)
     of_apply += [with_dead_hint(task, finding(RETIRE_HAS_VOLUMES)).advice, repeat_hint(task)]
     return [*(entry.advice for entry in CONDITIONS.values()), advice_for(WAITING_IO, MAP="vm", WWID="36a"), *of_apply]
-
-
-def decisions(advice):
-    return (
-        advice.text,
-        advice.first_steps().text,
-        advice.offers_acceptance,
-        advice.with_problem_ids(["a1"]).text,
-        advice.with_problem_ids([]).text,
-    )
 
 
 def received(published):
@@ -75,26 +56,6 @@ def test_the_steps_survive_the_way_to_a_peer():
 def test_each_published_command_that_loses_data_has_that_role():
     steps = [step for advice in published_advice() for step in advice.steps if LOSES_DATA.search(step.text)]
     assert steps and {step.role for step in steps} == {Role.LOSES_DATA}
-
-
-def test_a_released_agent_finds_the_same_roles(released):
-    for advice in published_advice():
-        if RETRY_CHECKER in advice.steps:  # that release has no marker for it, and offers it as the next step
-            continue
-        hint = PublishedFinding("of-another-version").advised(advice).hint
-        assert decisions(released.advice_from_text("of-another-version", hint)) == decisions(advice)
-
-
-@pytest.mark.parametrize(
-    ("path", "kind"),
-    [("apply_outcome", ApplyError), ("apply_outcome", ReportedError), ("storage", ReportedLoginError), ("tasks", TaskProgress)],
-)
-def test_a_released_agent_reads_the_cells_and_records(path, kind):
-    module = ModuleType("released_cells")
-    exec(released_file(f"apply/cells/{path}.py"), module.__dict__)
-    stored = msgspec.msgpack.encode(kind.of(finding(WAITING_IO, "{count} wait", RISKY, count=2)))
-    read = msgspec.msgpack.decode(stored, type=getattr(module, kind.__name__))
-    assert (read.code, read.message, read.hint) == (WAITING_IO, "2 wait", RISKY.text)
 
 
 def test_the_reasons_of_the_release_are_still_listed():

@@ -52,8 +52,6 @@ async def test_one_poll() -> None:
     ]
     assert cells["node"].detail == {
         "series": SERIES,
-        "guarded_tasks": True,
-        "guarded_writes": True,
         "tools_version": "0.9.4",
         "daemon": "running",
         "notes": [],

@@ -213,7 +213,7 @@ class BootLunReader:
             group = LunGroup(seconds[wwid], obstacles.get(wwid, ""), only_iscsi=is_iscsi, spare_sources=sessions.sources(disks))
             luns[group].append(sanitize(wwid))
         groups = [replace(group, luns=wwids) for group, wwids in luns.items()]
-        return BootLunFacts(groups, obstacles_unknown=sanitize(unknown), platform=volume_platform(self._root), defers_to_ports=True)
+        return BootLunFacts(groups, obstacles_unknown=sanitize(unknown), platform=volume_platform(self._root))
 
     def _obstacles(self, snapshot: DaemonSnapshot) -> tuple[dict[str, str], str]:
         """Return the obstacles of the maps that are in use, and the reason if there may be more."""

@@ -3,6 +3,7 @@
 Never regenerate the files in tests/data/golden/cells-1.0, which scripts/golden created.
 """
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +26,8 @@ CORRECTED = {
 Paths of different sizes indicate a grown LUN, not different disks. A subsystem that had lost all connections was shown as unused. A
 brief cell omitted its last state while its node could not poll.
 """
+NO_LONGER_SENT = re.compile(rb',"guarded_(?:tasks|writes)":true')
+"""The node facts that only the series 0.1 reads."""
 
 
 def as_released(found: Any, released: Any) -> Any:
@@ -40,6 +43,7 @@ def as_released(found: Any, released: Any) -> Any:
 def test_cells_and_their_json_match_the_released_files(path: Path) -> None:
     released, found = path.read_bytes().splitlines(), FILES[path.name].splitlines()
     assert len(released) == len(found)
+    released = [NO_LONGER_SENT.sub(b"", line) for line in released]
     for wrong, right in CORRECTED.get(path.stem, ()):
         released = [line.replace(wrong, right) for line in released]
     for was, now in zip(released, found, strict=True):

@@ -21,8 +21,8 @@ async def test_a_change_of_format_causes_no_event_and_no_finding(memory_cluster:
     node.runner.observe(cells)
     recorder, findings, san = EventRecorder(node), node.status()["findings"], node.view.san()
     with_note = node_facts_cell(daemon="running", notes=[UNREADABLE_MAPS_NOTE])
-    of_previous_release = [*MapWriter().write([MAP, with_note]), Cell(MULTIPATH_MAP, MAP.id, "pending", (NOT_REPORTED,))]
-    for report in (MapWriter().write(cells), of_previous_release, cells):
+    with_placeholder = [*MapWriter().write([MAP, with_note]), Cell(MULTIPATH_MAP, MAP.id, "pending", (NOT_REPORTED,))]
+    for report in (MapWriter().write(cells), with_placeholder, cells):
         node.runner.observe(report)
         assert recorder.new_events() == [] and node.status()["findings"] == findings and node.view.san() is san
 

@@ -59,6 +59,11 @@ async def results(host, code, *facts):
     return host.run_check(code, await MountReader(host.audit_host()).read(True), *facts)
 
 
+async def test_a_node_without_mounts_reports_that_it_has_no_exclusive_ones(host):
+    """Peers take a node without the list for one that does not report its mounts."""
+    assert (await MountReader(host.audit_host()).read(True)).exclusive in ([], ())
+
+
 @pytest.mark.parametrize(
     ("files", "expected"),
     [

@@ -103,6 +103,12 @@ async def test_the_former_name_of_the_root_counts_until_the_boot_loader_has_anot
     assert [result.key for result in await results(reader_of(host))] == ["former"]
 
 
+async def test_a_name_without_guests_has_an_empty_list_of_them(host):
+    """Without the list, the previous release takes every user for a guest."""
+    host.change(fstab("data"))
+    assert [name.guests for name in (await reader_of(host).read(False)).names] == [[]]
+
+
 async def test_the_name_that_the_host_has_booted_with_stays_in_use_while_it_exists(host):
     host.change({"proc/cmdline": "root=/dev/mapper/data", "boot/grub/grub.cfg": "root=UUID=5f1c"})
     assert [name.name for name in (await reader_of(host).read(False)).names] == ["data"]
