@@ -17,18 +17,16 @@ ROOT = Path(__file__).parents[1]
 PACKAGES = ("agent", "apply", "gossip", "store")
 
 STORED_DATA_READERS = {
-    "agent/cli/errors.py:_released_unknown_request": "the previous release's refusal of an unknown route, parameter or field",
     "agent/features/audit/acceptances/covers.py:_appended": "drops a repeat at the end of an acceptance's stored texts",
     "agent/features/audit/acceptances/released_faults.py:released_faults": "acceptances that stored a sentence",
-    "agent/features/audit/checks/core/reported_doubts.py": "the doubts in a node's facts, which the previous release has only as sentences",
+    "agent/features/audit/checks/core/reported_doubts.py": "the doubts in a node's facts, which are sent only as sentences",
     "agent/features/incidents/change_words.py:read_change": "incidents store a change as one line",
     "agent/features/incidents/old_names.py:without_misleading_names": "incidents store their steps as sentences, with the maps' names",
     "agent/cluster/view/reported_cells.py:node_facts": "the note beside the grouped maps in the stored health of the series 0.1",
     "store/codes/finding.py:decode_note": "a cell has the code of a note before its message",
-    "store/codes/hints.py:with_released_marks": "the previous release's hints have the place of a command only as words",
     "store/replica/snapshot_merge.py:reason_and_user": "the stored reason of a late edit",
 }
-"""The functions that may read words, because a record or a node of the previous release has the fact in no other form."""
+"""The functions that may read words, because a record or a cell has the fact in no other form."""
 
 TYPOGRAPHY = {
     "agent/cli/base.py:_without_long_words": "shortens",

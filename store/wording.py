@@ -39,5 +39,5 @@ def main_clause(text: str) -> str:
 
 
 def position_prefix(line: int, column: int = 0) -> str:
-    """Return the beginning of a message about a position in a text. The previous release's command line relies on these words."""
+    """Return the beginning of a message about a position in a text."""
     return f"line {line}, column {column}: " if column else f"line {line}: "

@@ -11,7 +11,6 @@ PathmeshError
 """
 
 import json
-import re
 from contextlib import suppress
 from typing import Any
 
@@ -92,7 +91,7 @@ class ApiError(PathmeshError):
     @property
     def is_unknown_request(self) -> bool:
         """Whether the agent does not know the route, the method, a query parameter or a field of the body."""
-        return self.status == 405 or "unknown" in self.parameters or _released_unknown_request(self)
+        return self.status == 405 or "unknown" in self.parameters
 
     @classmethod
     def from_response(cls, status: int, content_type: str, body: bytes) -> "ApiError":
@@ -120,12 +119,6 @@ class ApiError(PathmeshError):
         if isinstance(document.get("parameters"), dict):
             error.parameters = document["parameters"]
         return error
-
-
-def _released_unknown_request(error: ApiError) -> bool:
-    """Return whether the previous release has refused a request that it does not know. It tells that only in these words."""
-    words = r"^Nothing matches the given URI|^query parameter '\w+': (expected|this operation has)|unknown field"
-    return error.code in ("not-found", "malformed") and re.search(words, error.message) is not None
 
 
 def exit_status(error: PathmeshError) -> int:

@@ -14,7 +14,7 @@ from store.codes.advice import BY_HAND_MARKER, SEPARATOR, Advice, Hint, Role, St
 from store.codes.entry import Code
 from store.codes.finding import Finding, Note, Parameter, Parameters, decode_note, encode_note
 from store.codes.finding_json import MessageJson
-from store.codes.hints import Marks, marks_in, with_marks, with_released_marks
+from store.codes.hints import Marks, marks_in, with_marks
 from store.codes.table import advice_for
 from store.errors import PathmeshError
 from store.health.detail import Detail
@@ -100,13 +100,12 @@ def read_notes(texts: Sequence[str], values: NoteValues | UnsetType) -> list[Not
 
 
 def merge_reports(reports: Iterable[tuple[str, Finding]]) -> list[Finding]:
-    """Return one finding with its nodes for all equal reports. Nodes of the previous release get the typed parts from the others."""
+    """Return one finding with its nodes for all equal reports."""
     merged: dict[object, Finding] = {}
     for node, item in reports:
         key = (item.code, item.severity, item.message, item.hint)
         earlier = merged.get(key, item)
-        is_better = item.parameters or as_advice(earlier.advice).is_quoted
-        merged[key] = (item if is_better else earlier)._replace(nodes=(*earlier.nodes, node))
+        merged[key] = earlier._replace(nodes=(*earlier.nodes, node))
     return list(merged.values())
 
 
@@ -125,7 +124,7 @@ def _has_table_hint(code: str, hint: str) -> bool:
 @lru_cache(maxsize=256)
 def _read_steps(hint: str, spans: tuple[StepSpan, ...]) -> Advice:
     """Return the steps of a hint. Unless they are known and cover it exactly, any part may lose data, so the whole hint is quoted."""
-    quoted = Advice.of(Step(with_released_marks(hint), Role.QUOTED))
+    quoted = Advice.of(Step(hint, Role.QUOTED))
     steps, start = [], 0
     for span in spans:
         if span.role not in tuple(Role):

@@ -78,7 +78,7 @@ class TaskProgress(PublishedFinding, frozen=True):
     grown: bool | None = None
     """Whether a resize has grown the map or the physical volume on this node. None in the records of older versions."""
     commands_lose_data: bool | UnsetType = UNSET
-    """Whether one of a retirement's `commands` discards data or writes. The previous release does not tell."""
+    """Whether one of a retirement's `commands` discards data or writes. UNSET in the records of older versions."""
 
 
 MAX_TEXTS = 32

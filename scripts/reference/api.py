@@ -126,7 +126,7 @@ The status also has them [grouped by cause](../how-to/problems.md#read-the-probl
 | `ids` | The affected WWIDs, storages or NQNs. |
 | `nodes` | The nodes that have the problem. |
 
-A step's role is `first`, `guess`, `details`, `accept`, `by-hand`, `loses-data`, or `quoted` for an older node's whole hint. Never run a
+A step's role is `first`, `guess`, `details`, `accept`, `by-hand`, `loses-data`, or `quoted` for a hint with unknown steps. Never run a
 step unasked whose role is `loses-data`, `quoted` or unknown to you.
 
 `/v1/doctor` can also contain `recommendations`, which have the same fields and require no action.

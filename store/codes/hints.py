@@ -24,7 +24,6 @@ _HOST_COMMAND = re.compile(
 """Commands whose effect or answer depends on the host that runs them. The other `pathmesh` commands work on every node."""
 _HOST_COMMAND_AND_PLACE = re.compile(rf"({_HOST_COMMAND.pattern})(?: <place:[^<>]*>)?")
 _MARK = re.compile(r"<(place|fixed):([^<>`]*)>")
-_RELEASED_PLACE = re.compile(r"(?<=` )(?:(there|on th(?:is|at) (?:node|host))\b|on (?:each|every) node)")
 
 Marks = tuple[tuple[int, str], ...]
 """The marks of a template with their positions in it. Cells carry them beside the text."""
@@ -89,11 +88,6 @@ def with_marks(text: str, marks: Marks) -> str:
     for start, mark in marks:
         text = text[:start] + mark + text[start + len(without_marks(mark)) :]
     return text
-
-
-def with_released_marks(text: str) -> str:
-    """Return a hint of the previous release, which has its places only as words, with marks."""
-    return _RELEASED_PLACE.sub(lambda words: f"<{'place' if words[1] else 'fixed'}:{words[0]}>", text)
 
 
 def fill_problem_ids(hint: str, ids: Sequence[str]) -> str:

@@ -12,7 +12,7 @@ from store.codes.finding import finding_at
 @pytest.mark.parametrize(("message", "column", "location"), [("line 3: bad", 0, "f:3"), ("line 3, column 7: bad", 7, "f:3:7")])
 def test_the_position_in_a_message_is_not_shown_twice(message, column, location):
     problem = finding_at("bad-value", "", "bad").at(3, column).problem_json()
-    assert problem["message"] == message, "the previous release's command line removes these words"
+    assert problem["message"] == message
     located = locate_in_file(problem, "f")
     assert (located["key"], located["message"]) == (location, "bad")
     assert locate_in_file({"message": message, "line": 3, "column": column}, "f")["message"] == message

@@ -45,10 +45,7 @@ def group_findings(
 
 
 def case_of(item: Finding) -> tuple[object, ...]:
-    """Return the key that is equal for the findings which differ only in their place.
-
-    The whole message stands for the parameters, because a node of the previous release reports the same case without them.
-    """
+    """Return the key that is equal for the findings which differ only in their place. The message stands for the parameters."""
     return item.code, item.severity, item.about, item.message, item.advice
 
 

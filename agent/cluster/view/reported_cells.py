@@ -95,7 +95,7 @@ class ReportedCells(Protocol):
         return read_activity(self.cell(node, *ACTIVITY_CELL))
 
     def remembered(self, node: str) -> Remembered:
-        """Return what the node last reported about its own past. The previous release reports nothing."""
+        """Return what the node last reported about its own past."""
         cell = self.cell(node, *REMEMBERED_CELL)
         remembered = cell.read(Remembered) if cell is not None else Remembered()
         return Remembered(remembered.stranded[:MAX_STRANDED], remembered.absent_luns[:MAX_ABSENT])

@@ -31,7 +31,7 @@ class Reading(NamedTuple, Generic[FactsT]):
 
 
 def reported_cure(cure: str, role: object) -> Advice:
-    """Return a cure from a node's facts as one step. Without a known role, as from the previous release, it is only quoted."""
+    """Return a cure from a node's facts as one step. Without a known role, it is only quoted."""
     known = next((known for known in (Role.FIRST, Role.LOSES_DATA) if known == role), Role.QUOTED)
     return Advice.of(cure and Step(cure, known))
 

@@ -175,10 +175,10 @@ class Handler(BaseHTTPRequestHandler):
         if self.path in self.fake.answers:
             return self.fake.answers[self.path]
         if parts[0] != "v1":
-            raise Refused(404, "not-found", HTTPStatus.NOT_FOUND.description)
+            raise Refused(404, "not-found", HTTPStatus.NOT_FOUND.description, parameters={"unknown": "route"})
         handler = getattr(self, f"_{self.command.lower()}_{parts[1].replace('-', '_')}", None)
         if handler is None:
-            raise Refused(404, "not-found", HTTPStatus.NOT_FOUND.description)
+            raise Refused(404, "not-found", HTTPStatus.NOT_FOUND.description, parameters={"unknown": "route"})
         return handler(parts[2:], query, body)
 
     # config -------------------------------------------------------------------------------------------------

@@ -103,11 +103,10 @@ def test_a_quoted_hint_is_never_the_harmless_next_step():
     assert step.role is Role.QUOTED and step.text != RISKY.text and step.text.endswith(RISKY.text) and not step.commands
 
 
-@pytest.mark.parametrize("nodes", [("new", "old"), ("old", "new")])
-def test_equal_reports_of_both_releases_are_one_finding(nodes):
-    new = Finding(WAITING_IO, "m", RISKY)
-    reports = {"new": new, "old": PublishedFinding(WAITING_IO, "m", RISKY.text).to_finding()}
-    assert merge_reports((node, reports[node]) for node in nodes) == [new._replace(nodes=nodes)]
+def test_equal_reports_are_one_finding():
+    item, other = Finding(WAITING_IO, "m", RISKY), Finding(WAITING_IO, "another", RISKY)
+    merged = merge_reports([("n1", item), ("n2", other), ("n3", item)])
+    assert merged == [item._replace(nodes=("n1", "n3")), other._replace(nodes=("n2",))]
 
 
 def test_the_stored_sample_has_its_steps_and_parameters():
@@ -125,5 +124,3 @@ def test_the_place_of_a_command_is_carried_beside_the_text():
     advice = Advice.of("Run `pvs` <place:on that node>", Step("run `vgs` <fixed:on each node>", Role.BY_HAND))
     published = msgspec.json.decode(msgspec.json.encode(PublishedFinding("x").advised(advice)), type=PublishedFinding)
     assert (published.hint, published.advice) == (text, advice)
-    released = PublishedFinding("x", hint="Run `pvs` on that node").to_finding()
-    assert released._replace(nodes=("n1",)).instructions() == "Run `pvs` (on n1)"

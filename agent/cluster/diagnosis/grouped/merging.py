@@ -93,7 +93,7 @@ def set_ids(groups: Sequence[Group]) -> None:
     counts = Counter(subjects)
     for group, subject in zip(groups, subjects, strict=True):
         words = subject
-        if counts[subject] > 1:  # the previous release derives the same ID, and has only the texts to tell these problems apart
+        if counts[subject] > 1:  # the previous release derives the same ID from these texts
             words = (*subject, group.leads[0].message, group.leads[0].hint)
         group.id = hashlib.sha256("\n".join(("problem", *words)).encode(errors="replace")).hexdigest()[:ID_CHARS]
 

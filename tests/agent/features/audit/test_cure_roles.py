@@ -31,10 +31,6 @@ def test_a_cure_has_the_reported_role(role, shown):
     assert [(step["role"], bool(step["commands"])) for step in steps] == [(shown, shown != "quoted")] * 2
 
 
-def test_a_node_of_the_previous_release_shares_the_warning_of_the_others():
-    assert [warning["nodes"] for warning in warnings(n1=host(*ROLE_FACTS), n2=host(*with_role("")))] == [["n1", "n2"]] * 2
-
-
 def test_every_verdict_with_a_cure_has_a_role():
     verdicts = [fails("a", "x", "Do"), not_checked("b", "y", "Look"), unreadable("z")]
     assert {verdict.role for verdict in (*verdicts, combined(verdicts))} == {"first"}

@@ -14,7 +14,6 @@ from agent.features.audit.checks.core.reported_doubts import cause_of_doubt, ste
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import Check, DetailNote, Examined, NotChecked, Note, Result, Warn
 from agent.features.audit.model.evidence import AuditEvidence
-from store.codes.advice import text_of
 from store.codes.entry import Effect
 
 NEEDS_CLUSTER = caveat("needs-cluster", "this check needs the agents of a cluster", steps.USE_CLUSTER)
@@ -73,9 +72,7 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
     if _can_run(check, evidence):
         results += [gap for gap in unchecked_luns(check, evidence, results) if gap.node not in unchecked_nodes]
     parts = [part for result in results if isinstance(result, Warn) for part in acceptances.split(check.code, result)]
-    # The previous release reports the same verdict without the role of its cure, so only the texts decide which warnings are equal.
-    by_texts = {_texts(part): part._replace(node="", luns=()) for part, _ in parts}
-    folded = fold(((by_texts[_texts(part)], acceptance), part.node, part.luns) for part, acceptance in parts)
+    folded = fold(((part._replace(node="", luns=()), acceptance), part.node, part.luns) for part, acceptance in parts)
     warnings = [
         FoldedWarning(acceptance.id if acceptance else warning_id(check.code, warning, places), warning, places, acceptance)
         for (warning, acceptance), places in folded.items()
@@ -102,10 +99,6 @@ def run_check(check: Check, evidence: AuditEvidence, acceptances: Acceptances) -
         {gap.reason: gap for gap in gaps},
         {result.with_step: result for result in results if isinstance(result, Note) and result.step},
     )
-
-
-def _texts(warning: Warn) -> Warn:
-    return warning._replace(node="", luns=(), cure=text_of(warning.cure), verdict=None)
 
 
 def _with_meaning(gap: NotChecked) -> NotChecked:
