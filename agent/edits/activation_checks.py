@@ -19,7 +19,6 @@ from apply.config.message_aliases import section_finding
 from apply.volumes.activation.exclusive import ByLun, ExclusiveVolume, describe, elsewhere, prevention
 from apply.volumes.activation.guard import activation_in, danger, doubt
 from apply.volumes.activation.list_step import list_step
-from apply.volumes.names.model import Blocker
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.document import TASK_PREFIXES, WWID_PREFIX, Changes, Document
@@ -103,8 +102,9 @@ def _judge(wwid: str, node: str, event: MapEvent, held: Collection[ExclusiveVolu
             outcome = "may have to wait ({reason}), because LVM may activate {volumes} there"
             yield at(WARNED, outcome, prevention(node, held), reason=answer, volumes=describe(held))
     elif answer.activation is None:
-        if risk := _unguarded(node, held, answer):
-            yield at(WARNED if is_new_map else REFUSED, "is unsafe: {reason}", risk.step, reason=risk.reason)
+        if held:
+            reason = f"LVM may activate {describe(held)}, which loses data"
+            yield at(WARNED if is_new_map else REFUSED, "is unsafe: {reason}", prevention(node, held), reason=reason)
     elif obstacle := danger(node, held, answer.activation):
         yield at(REFUSED, "is unsafe: {reason}", obstacle.step, reason=obstacle.reason)
     elif obstacle := doubt(node, held, answer.activation):
@@ -144,19 +144,6 @@ def login_warnings(before: Document, changes: Changes, cells: ReportedCells) -> 
             nodes = options["nodes"].split(",") if "nodes" in options else cells.node_names()
             for risk in arrival_risks(cells, nodes):
                 yield finding_at(WARNED, key, "after the login, {reason}", hint=risk.step, severity=Severity.WARNING, reason=risk.reason)
-
-
-def _unguarded(node: str, held: Collection[ExclusiveVolume], answer: LunInspection) -> Blocker | None:
-    """Return the obstacle on a node without a prediction, unless its inspection rules the activation out. Such a node does not wait."""
-    groups = answer.autoactivated_groups
-    if answer.map_name and groups is not None:
-        held = [volume for volume in held if volume.group in groups]
-    elif answer.lvm_known and not answer.logical_volumes:
-        return None
-    if not held:
-        return None
-    step = f"{prevention(node, held)}. If the refusal stays, upgrade Pathmesh there"
-    return Blocker(f"LVM may activate {describe(held)}, which loses data", step)
 
 
 async def _answers(inspect: Inspect, wwid: str, seconds: float) -> Answers:

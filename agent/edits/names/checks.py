@@ -9,7 +9,7 @@ from functools import cached_property
 from agent.cluster.view.queries.too_old import refuse_if_too_old
 from agent.cluster.view.queries.unapplied import apply_detail, postponed_removals
 from agent.cluster.view.reported_cells import ReportedCells
-from agent.edits.names.guests import NodeGuests
+from agent.edits.names.guests import NodeGuests, nodes_losing_a_name
 from agent.edits.renames import NameChange, Renames, configured_name, map_name, name_facts
 from apply.cells.map_names import KeptName, MapNameFacts
 from apply.cells.multipath_map import MapDetail
@@ -57,7 +57,7 @@ class _Node:
 
     def guest_obstacle(self, rename: Rename) -> Blocker | None:
         """Return why the node keeps a name for its guests, or None."""
-        disks = self._guests.disks(rename.wwid, rename.old) if self._guests.keeps_names else []
+        disks = self._guests.disks(rename.old)
         return guest_obstacle(rename, disks) if disks else None
 
     def uses(self, wwid: str) -> list[str]:
@@ -129,11 +129,8 @@ def rename_errors(renames: Renames, cells: ReportedCells, after: Document) -> li
 
 
 def check_none_too_old(renames: Renames, cells: ReportedCells, members: Collection[str]) -> None:
-    """Raise `UsageError` if a member that is too old would rename a map. A map in use outlasts its LUN's removal, but loses its alias."""
-    nodes = {node.name for _, node in _renamed_maps(renames.with_local_names(cells), cells)}
-    removed = [change.wwid for change in renames.changes if not change.new and change.old != change.wwid]
-    nodes.update(node.name for node in _managing_nodes(renames, cells) if any(map(node.uses, removed)))
-    refuse_if_too_old(cells, nodes.intersection(members), "rename a map")
+    """Raise `UsageError` if a member that is too old would take a name from a map, by a rename or by the removal of its LUN."""
+    refuse_if_too_old(cells, nodes_losing_a_name(renames, cells).intersection(members), "rename a map")
 
 
 def rename_warnings(renames: Renames, cells: ReportedCells) -> Iterator[Finding]:

@@ -29,19 +29,10 @@ class NodeGuests:
         for used in facts.names:
             for name in used.map_names:
                 self._used.setdefault(name, []).append(used)
-        self.keeps_names = all(used.guests is not None for used in facts.names)
-        """Whether the node's agent keeps these names. The previous release keeps only those that its files have."""
-        self._kept_anyway = {} if self.keeps_names else name_facts(cells, node).obstacles
 
-    def disks(self, wwid: str, name: str) -> list[GuestDisk]:
+    def disks(self, name: str) -> list[GuestDisk]:
         """Return the guests' disks that have the name of a LUN's map."""
-        disks = []
-        for used in self._used.get(name, ()):
-            guests = used.guests
-            if guests is None:  # the previous release does not say which users are guests, so any that it would ignore counts
-                guests = () if wwid in self._kept_anyway else [user.removeprefix("the configuration of ") for user in used.users]
-            disks += [GuestDisk(guest, f"/dev/mapper/{used.name}") for guest in guests]
-        return disks
+        return [GuestDisk(guest, f"/dev/mapper/{used.name}") for used in self._used.get(name, ()) for guest in used.guests or ()]
 
 
 def takes_a_name(renames: Renames, cells: ReportedCells) -> bool:
@@ -50,16 +41,22 @@ def takes_a_name(renames: Renames, cells: ReportedCells) -> bool:
     return any(_present_name(renames, change, node) not in ("", change.new) for node in nodes for change in renames.changes)
 
 
+def nodes_losing_a_name(renames: Renames, cells: ReportedCells) -> set[str]:
+    """Return the nodes that would rename or remove a map, whether or not its name is used."""
+    renames = renames.with_local_names(cells)
+    return {node for node in _managing(renames, cells) if any(_renames_on(node, renames, cells))}
+
+
 def guest_errors(renames: Renames, cells: ReportedCells, fresh: Collection[str]) -> list[Finding]:
     """Return an error for each LUN and node on which a guest would lose its disk. `fresh` are the nodes that are not silent."""
     errors = []
     renames = renames.with_local_names(cells)
     for node in _managing(renames, cells):
-        guests = NodeGuests(cells, node)
-        if node not in fresh and guests.keeps_names:
+        if node not in fresh:
             continue
+        guests = NodeGuests(cells, node)
         for rename in _renames_on(node, renames, cells):
-            if disks := guests.disks(rename.wwid, rename.old):
+            if disks := guests.disks(rename.old):
                 message = "the map must keep the name {map!r}, because on {node}, {reason}"
                 hint = replacement_step(rename, disks)
                 if not rename.new:

@@ -67,8 +67,6 @@ async def accept(
     if expires and targets.standby:
         message = f"this acceptance cannot expire, so nothing was accepted: {warnings[0]['message']}"
         raise refusal(message, "Accept it without an expiry, and end it later with `pathmesh accept --revoke ID`")
-    if expires and warnings:
-        _check_all_nodes_can_expire(view)
     for item in warnings if expires else ():
         item["ends"] += f". {Ending.AT_THE_LATEST}"
         item["ends_keys"].append(Ending.AT_THE_LATEST.key)
@@ -93,13 +91,6 @@ async def accept(
         "edit": str(edits[-1]) if edits else None,
         "dry_run": dry_run,
     }
-
-
-def _check_all_nodes_can_expire(view: ClusterView) -> None:
-    """Refuse the expiry of a warning beside a node of the previous release, which would go on hiding the warning."""
-    if older := [node for node in view.node_names() if not view.node_facts(node).series]:
-        message = f"the acceptance of a warning cannot expire, because {abbreviate_list(sorted(older), 6)} may not be upgraded yet"
-        raise refusal(message, "Accept it without an expiry, or upgrade and start those nodes first")
 
 
 def _changes(

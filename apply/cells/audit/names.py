@@ -22,7 +22,7 @@ class UsedName(Detail, frozen=True):
     doubt: str = ""
     """Why it may be in order that no device has the name."""
     guests: Sequence[str] | None = None
-    """The guests among the users. It is None if the agent is too old to keep a name for a guest."""
+    """The guests among the users. It is None in `NameFacts.absent_links`."""
 
     @property
     def map_names(self) -> set[str]:

@@ -28,7 +28,7 @@ def using(name, map_name="", guests=("VM 150",)):
 
 
 def own_files(**facts):
-    return facts_cell(MapNameFacts.SUBJECT, MapNameFacts(cluster_tools={}, **facts))
+    return facts_cell(MapNameFacts.SUBJECT, MapNameFacts(**facts))
 
 
 def write(old, new, *cells):
@@ -84,12 +84,6 @@ def test_a_silent_node_keeps_the_name_and_no_other_lun_gets_it():
     assert warning.code == "rename-waits" and "VM 150" in warning.message
     handover = find_renames({}, {f"wwid/{B}": DB}, reported)
     assert [error.code for error in rename_errors(handover, reported, {f"wwid/{B}": DB})] == ["name-still-used"]
-
-
-def test_an_agent_that_would_ignore_its_guests_blocks_even_while_it_is_silent():
-    cells = (map_of("db"), using("db", "db", guests=None))
-    assert errors(DB, NEW, *cells, own_files(), fresh=())
-    assert not errors(DB, NEW, *cells, own_files(obstacles={A: "/etc/fstab uses /dev/mapper/db"}))
 
 
 @pytest.mark.parametrize(("alias", "waits"), [("new", True), ("db-new", False)])

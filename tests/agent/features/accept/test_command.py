@@ -6,7 +6,6 @@ import re
 import shlex
 
 import pytest
-from msgspec import UNSET
 
 from agent.cli.client import AgentClient
 from agent.cli.errors import ApiError
@@ -240,16 +239,6 @@ def test_accepted_warnings_expire_and_the_history_describes_them():
         assert acceptances(night) == [] and ids <= {item["id"] for _, item in audit_warnings(night)}
         assert night.cluster.get("/v1/history", on="n2")["edits"][0]["reason"] == "the acceptance has expired"
         assert not [key for key in night.cluster.get("/v1/dump", on="n2")["san_keys"] if key.startswith("san/accepted/")]
-
-
-def test_a_warning_cannot_expire_beside_a_node_of_the_previous_release(monkeypatch):
-    monkeypatch.setattr("apply.multipathd.facts.SERIES", UNSET)
-    monkeypatch.setattr("agent.cluster.view.queries.too_old.OLDEST_BUILD", "")
-    monkeypatch.setattr("agent.cluster.view.queries.too_old._BUILD", re.compile("."))
-    with running(unzoned=["n2-hba1"]) as night:
-        ids = {item["id"] for code, item in audit_warnings(night) if code == "single-point-of-failure"}
-        assert "n1, n2" in refused(night, *ids, "--expires", "2m") and acceptances(night) == []
-        assert night.json("accept", *ids, "--reason", "test node")["edit"]
 
 
 def test_an_acceptance_of_paths_is_not_shown_after_they_have_all_returned():

@@ -11,7 +11,7 @@ from agent.features.tasks.plans import plan_rescan, plan_resize
 from apply.cells.audit.current_mounts import CurrentMount, CurrentMountFacts
 from apply.cells.audit.facts import facts_cell
 from apply.cells.nvme_subsystem import ListedNamespace, NamespaceUsers, SubsystemDetail
-from apply.cells.tasks import Activation
+from apply.cells.tasks import Activation, LunInspection
 from store.errors import UsageError
 from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, Cell
 from store.replica.feature_level import LEVEL_KEY, NVMEOF_LEVEL, level_value
@@ -92,7 +92,7 @@ async def test_a_new_map_is_refused_unless_lvm_cannot_be_asked(site, answers):
     for answer in (free(activation=DOUBT), free(inactive_volumes=["san/pool"], map_name="")):
         answers["n2"] = answer
         assert codes(await verdict(site, add)) == ["may-activate"]
-    answers["n2"] = free(map_name="", devices=[])
+    answers["n2"] = free(map_name="", devices=[], activation=Activation())
     assert not await verdict(site, add)
 
 
@@ -102,12 +102,10 @@ async def test_a_new_map_is_refused_unless_lvm_cannot_be_asked(site, answers):
         ("it is unreachable", ["may-activate"]),
         (free(activation=DOUBT), ["may-activate"]),
         (free(activation=HARMLESS), []),
-        (free(autoactivated_groups=["san"]), [REFUSED]),
-        (free(lvm_known=False), [REFUSED]),
-        (free(autoactivated_groups=[]), []),
+        (LunInspection(unknown=["the inspection did not finish"]), [REFUSED]),
     ],
 )
-async def test_a_node_that_guards_itself_may_be_in_doubt_but_an_older_one_may_not(site, answers, answer, expected):
+async def test_a_node_may_be_in_doubt_but_its_inspection_may_not_fail(site, answers, answer, expected):
     await share(site, pools=ACTIVE)
     answers["n2"] = answer
     assert codes(await verdict(site, RENAME)) == expected

@@ -96,6 +96,14 @@ async def test_a_map_there_is_not_renamed(site, monkeypatch, options):
     assert site.view.config.document[f"wwid/{A}"] == {"alias": "pool"}
 
 
+@pytest.mark.parametrize("wwid", [A, B], ids=["with an alias", "without"])
+async def test_an_unused_map_there_is_not_removed_because_a_stopped_guest_may_need_its_name(site, wwid):
+    await site.report("n2", map_of(A, alias="pool"), map_of(B, alias=B), OLD)
+    with pytest.raises(PathmeshError, match="on n2 is too old to rename"):
+        await site.configure({f"wwid/{wwid}": None})
+    assert f"wwid/{wwid}" in site.view.config.document
+
+
 async def test_other_changes_are_written(site):
     changes = {f"wwid/{A}": {"alias": "pool", "no-path-retry": "7"}, f"wwid/{B}": {"alias": "not-mapped-there"}}
     await site.configure(changes)
