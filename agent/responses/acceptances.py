@@ -20,7 +20,7 @@ class SilencedJson(TypedDict):
     ids: list[str]
     paths: list[str]
     ends: str
-    ends_keys: NotRequired[list[str]]
+    ends_keys: list[str]
     revocable: bool
 
 

@@ -47,7 +47,7 @@ class AuditCureJson(TypedDict):
     """What to do. `cure` is rendered from the `steps`."""
 
     cure: str
-    steps: NotRequired[list[StepJson]]
+    steps: list[StepJson]
 
 
 class AuditEntryJson(TypedDict):
@@ -56,7 +56,7 @@ class AuditEntryJson(TypedDict):
     Its text is rendered from the `parameters`. `subject` is the parameter that names its object.
     """
 
-    parameters: NotRequired[dict[str, str | int]]
+    parameters: dict[str, str | int]
     subject: NotRequired[str]
     accept_step: NotRequired[StepJson]
     fold: NotRequired[AuditFoldJson]
@@ -97,8 +97,8 @@ class AuditGapJson(AuditPlaceJson, AuditEntryJson):
     """
 
     reason: str
-    cure: NotRequired[str]
-    steps: NotRequired[list[StepJson]]
+    cure: str
+    steps: list[StepJson]
     accept: NotRequired[list[AuditDoubtJson]]
     needs_cluster: NotRequired[bool]
     problems: NotRequired[list[str]]
@@ -280,8 +280,8 @@ class AuditAnswerJson(TypedDict):
     by_node: dict[str, AuditAnswer]
     accepted: list[str]
     doubts: dict[str, str]
-    summary: NotRequired[list[PhraseJson]]
-    details: NotRequired[list[PhraseJson]]
+    summary: list[PhraseJson]
+    details: list[PhraseJson]
     paths_down: NotRequired[list[str]]
     not_checked: NotRequired[list[str]]
     reasons: NotRequired[list[str]]
@@ -295,11 +295,8 @@ class AuditAnswersJson(TypedDict):
     reboot: AuditAnswerJson
 
 
-class AuditReportJson(TypedDict):
-    """The audit. `refreshed` is whether the nodes were asked to read their facts again. `cluster` is null without an agent.
-
-    `problems` are those of the status. Only the ones that an open warning repeats affect the verdict. `conclusion` puts it in words.
-    """
+class AuditResultsJson(TypedDict):
+    """The fields of the audit from which its conclusion follows."""
 
     cluster: str | None
     nodes: list[str]
@@ -311,7 +308,6 @@ class AuditReportJson(TypedDict):
     unused_acceptances: list[AuditUnusedJson]
     answers: AuditAnswersJson
     verdict: AuditVerdict
-    conclusion: NotRequired[PhraseJson]
     problems: NotRequired[list[ListedProblemJson]]
     examined: AuditExaminedJson
     refresh: NotRequired[AuditRefreshJson]
@@ -319,3 +315,12 @@ class AuditReportJson(TypedDict):
     inventory: NotRequired[AuditInventoryJson]
     layers: list[AuditStackJson]
     cannot_see: list[AuditBlindSpotJson]
+
+
+class AuditReportJson(AuditResultsJson):
+    """The audit. `refreshed` is whether the nodes were asked to read their facts again. `cluster` is null without an agent.
+
+    `problems` are those of the status. Only the ones that an open warning repeats affect the verdict. `conclusion` puts it in words.
+    """
+
+    conclusion: PhraseJson

@@ -52,7 +52,7 @@ class ApplyResultJson(TypedDict):
     """The result of applying the configuration again. `withheld` lists the changes that wait for `allow_removals`."""
 
     apply: ApplyOutcomeJson
-    withheld: NotRequired[list[str]]
+    withheld: list[str]
 
 
 class AllowListPlanJson(AllowListChangeJson):
@@ -93,7 +93,7 @@ class RenderJson(TypedDict):
 class OwnRenderJson(RenderJson, ApplyEffectsJson):
     """The files that this node would write, and the other effects of an apply."""
 
-    mode: NotRequired[str]
+    mode: str
 
 
 @final

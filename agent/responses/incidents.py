@@ -154,7 +154,7 @@ class IncidentDetailJson(IncidentJson):
     reason: str | None
     reason_code: str | None
     hint: str | None
-    steps: NotRequired[list[StepJson]]
+    steps: list[StepJson]
     before: list[IncidentStepJson]
     course: list[IncidentStepJson]
     omitted_steps: int

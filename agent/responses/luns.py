@@ -36,7 +36,7 @@ class NoMapJson(HintJson):
     nodes: list[str]
     causes: list[str]
     message: str
-    general_hint: NotRequired[str]
+    general_hint: str
 
 
 class AbsenceJson(HintJson):

@@ -124,7 +124,7 @@ class ReachJson(TypedDict):
     one_way: list[dict[str, str]]
     cut: list[list[str]]
     problems: list[str]
-    failures: NotRequired[list[ConnectionFailureJson]]
+    failures: list[ConnectionFailureJson]
 
 
 class LeaveJson(TypedDict):

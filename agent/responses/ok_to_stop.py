@@ -68,7 +68,7 @@ class OkToStopJson(TypedDict):
     answer: str
     message: str
     reasons: list[str]
-    causes: NotRequired[list[StopCauseJson]]
+    causes: list[StopCauseJson]
     warnings: list[str]
     would_lose: list[LossJson]
     parts: list[str]

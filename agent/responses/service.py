@@ -68,7 +68,7 @@ class DeliveryJson(TypedDict):
     destination: str
     sent: bool
     error: str | None
-    note: NotRequired[str]
+    note: str
     said: str
 
 

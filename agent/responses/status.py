@@ -162,7 +162,7 @@ class NodeJson(TypedDict):
     apply: ApplyJson
     cells: Mapping[str, int]
     notes: Sequence[str]
-    note_codes: NotRequired[list[str]]
+    note_codes: list[str]
     direct_disks: DirectDisksJson
     last: NotRequired[LastNodeStateJson]
 

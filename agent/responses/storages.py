@@ -166,4 +166,4 @@ class AllowedPortalsJson(RecordedJson):
 
     portals: list[str]
     allowed: bool
-    warnings: NotRequired[list[NoticeJson]]
+    warnings: list[NoticeJson]

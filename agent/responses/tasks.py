@@ -1,6 +1,6 @@
 """Responses that show tasks and their plans."""
 
-from typing import NotRequired, TypedDict
+from typing import TypedDict
 
 from agent.responses.writes import RecordedJson
 from store.codes.finding_json import HintJson
@@ -47,9 +47,9 @@ class TaskJson(HintJson):
     name: str | None
     state: str
     message: str
-    explained_nodes: NotRequired[list[str]]
+    explained_nodes: list[str]
     author: str
-    person: NotRequired[str | None]
+    person: str | None
     reason: str
     created: str
     nodes: list[TaskNodeJson]
@@ -89,8 +89,8 @@ class PlanJson(TypedDict):
     contents: dict[str, str]
     needs_override: bool
     warnings: list[str]
-    risks: NotRequired[list[PlanWarningJson]]
-    unknown_nodes: NotRequired[list[str]]
+    risks: list[PlanWarningJson]
+    unknown_nodes: list[str]
 
 
 class TaskCreationJson(RecordedJson):

@@ -76,8 +76,12 @@ class PublishedFinding(_TypedParts, frozen=True):
 
     def json(self) -> MessageJson:
         """Return the form in which responses carry the finding."""
-        document: MessageJson = {"code": self.code, "message": self.message, "hint": self.hint}
-        document["steps"] = steps_json(self.hint and self.advice)
+        document: MessageJson = {
+            "code": self.code,
+            "message": self.message,
+            "hint": self.hint,
+            "steps": steps_json(self.hint and self.advice),
+        }
         if self.values:
             document["parameters"] = {item.name: item.value for item in self.values}
         return document

@@ -18,6 +18,7 @@ from apply.config.nvme_targets import NvmeTarget, nvme_target_of
 from apply.options.nvme_boot_entries import remove_entry_command
 from apply.options.option import Scope
 from apply.options.portals import PAIR_SEPARATOR
+from store.codes.advice import steps_json
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.codes.finding_json import NoticeJson
@@ -132,7 +133,8 @@ def revocation_warnings(revoked: Collection[str], before: PortalPolicy) -> Itera
             clauses.append(f"NVMe/TCP connects remain allowed for {_listed(remaining)}")
             hint = f"To revoke them, run `{shell_command('pathmesh', 'storage', 'allow', '--revoke', *remaining)}`"
         if clauses:
-            yield {"code": REVOCATION_MAY_MISS, "severity": Severity.WARNING, "message": ", and ".join(clauses), "hint": hint}
+            message = ", and ".join(clauses)
+            yield {"code": REVOCATION_MAY_MISS, "severity": Severity.WARNING, "message": message, "hint": hint, "steps": steps_json(hint)}
 
 
 def _address(portal: str) -> str:

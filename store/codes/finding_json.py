@@ -24,7 +24,7 @@ class HintJson(TypedDict):
     """What to do. `hint` is rendered from the `steps`."""
 
     hint: str
-    steps: NotRequired[list[StepJson]]
+    steps: list[StepJson]
 
 
 class MessageJson(HintJson):

@@ -42,4 +42,4 @@ def test(console: Console, large: bool) -> None:
 
 
 def _details(result: "DeliveryJson") -> str:
-    return ": ".join(filter(None, (result["error"], result.get("note"), result["said"])))
+    return ": ".join(filter(None, (result["error"], result["note"], result["said"])))

@@ -61,7 +61,7 @@ def render(console: Console, node: str | None, diff: bool) -> None:
         lines = [(name, str(n), line) for name, text in sorted(files.items()) for n, line in enumerate(text.splitlines(), start=1)]
         console.table(("file", "line", "text"), lines)
     elif diff and "other_node" not in body:
-        if body.get("mode") == "monitor":
+        if body["mode"] == "monitor":
             console.info("This node is in monitor mode. The following shows what it would change if it managed its host.")
         console.diff(body["diff"] or "")
         if not body["diff"]:

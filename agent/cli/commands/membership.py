@@ -142,7 +142,7 @@ def reach(console: Console) -> None:
     console.table(header, rows, empty="all nodes see each other")
     for line in body["problems"]:
         console.info(str(line))
-    for failure in body.get("failures") or ():
+    for failure in body["failures"]:
         console.info(f"{failure['message']}. {failure['hint']}.")
 
 

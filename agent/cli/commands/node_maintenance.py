@@ -13,10 +13,12 @@ from agent.cli.param_types import Duration, FlagWithValue
 from agent.cli.terminal.console import Console
 from agent.cli.writes import WriteOptions, checked_client, expires_field, expires_option, write_options
 from agent.cluster.diagnosis.impact.text import describe_guests
+from store.codes.advice import steps_json
 from store.errors import PathmeshError, abbreviate_list
 
 if TYPE_CHECKING:
     from agent.responses.membership import MaintenanceChangeJson, ReadinessJson
+    from store.codes.finding_json import MessageJson
 
 READINESS_POLL_SECONDS = 2.0
 NEW_REQUEST_SECONDS = 120.0
@@ -102,7 +104,8 @@ def _wait_until_ready(console: Console, route: str, seconds: int) -> "ReadinessJ
         try:
             answer = console.get(route, query)
         except (AgentUnreachable, ApiError) as error:
-            answer = {**answer, "request": None, "waiting_for": [{"code": error.code, "message": error.message, "hint": error.hint}]}
+            cause: MessageJson = {"code": error.code, "message": error.message, "hint": error.hint, "steps": steps_json(error.hint)}
+            answer = {**answer, "request": None, "waiting_for": [cause]}
     return answer
 
 

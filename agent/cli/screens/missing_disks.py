@@ -19,7 +19,7 @@ def no_map_lines(console: Console, entries: "Sequence[NoMapJson]", *, with_wwids
     """Return a section with each explanation once. For several LUNs, a step has the placeholder WWID."""
     alike: dict[tuple[tuple[str, ...], str, str], list[NoMapJson]] = {}
     for entry in entries:
-        alike.setdefault((tuple(entry["nodes"]), entry["message"], entry.get("general_hint", entry["hint"])), []).append(entry)
+        alike.setdefault((tuple(entry["nodes"]), entry["message"], entry["general_hint"]), []).append(entry)
     lines: list[str] = []
     for (nodes, message, general_hint), luns in alike.items():
         subject = f"{abbreviate_list([lun['wwid'] for lun in luns], _MAX_LISTED)} on " if with_wwids else ""

@@ -175,6 +175,7 @@ def connectivity_document(nodes: Mapping[str, LivenessJson], reports: Mapping[st
         "one_way": [{"hears": a, "unheard": b} for a, b in one_way_links(reports)],
         "cut": [list(pair) for pair in cut_links(reports)],
         "problems": describe_broken_links(reports),
+        "failures": [],
     }
 
 

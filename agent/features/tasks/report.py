@@ -205,6 +205,7 @@ def build_report(
         "hint": hint.text,
         "steps": steps_json(hint),
         "author": entry.author,
+        "person": None,
         "reason": entry.reason,
         "created": format_timestamp(entry.wall),
         "nodes": nodes,

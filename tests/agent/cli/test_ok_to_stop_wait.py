@@ -17,6 +17,7 @@ def reply(answer: str = "yes", **links: str) -> dict[str, Any]:
     return {
         "answer": answer,
         "reasons": [] if answer == "yes" else ["a reason"],
+        "causes": [] if answer == "yes" else [{"while_waiting": "a reason"}],
         **({"after": {"name": "C0", "ports_move": False, "link_names": {}, **after}} if links else {}),
     }
 
@@ -51,7 +52,6 @@ def test_a_yes_that_a_new_poll_refutes_does_not_end_the_wait() -> None:
 def test_a_waiting_command_shows_the_reason_that_is_worded_for_it() -> None:
     unknown = reply("unknown") | {"reasons": ["a path is new. Add `--wait`"]}
     assert wait(unknown | {"causes": [{"while_waiting": "a path is new"}]}, reply())[2] == ["a path is new"]
-    assert wait(unknown, reply())[2] == unknown["reasons"]  # the previous release
 
 
 def test_the_reason_of_the_gate_precedes_those_of_the_agent() -> None:

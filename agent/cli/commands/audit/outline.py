@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 from agent.cluster.diagnosis.grouped.text import impact_entries
 from agent.features.audit.report.answer_phrases import with_phrases
-from agent.features.audit.report.conclusion import conclusion
 from agent.responses.audit import (
     AuditCheckJson,
     AuditFoldJson,
@@ -76,7 +75,7 @@ def blocking_checks(report: AuditReportJson) -> list[str]:
 
 def verdict(report: AuditReportJson) -> str:
     """Return the verdict as a sentence."""
-    return conclusion(report)["text"]
+    return report["conclusion"]["text"]
 
 
 def examined(report: AuditReportJson) -> str:
@@ -180,7 +179,7 @@ def _by_reason(report: AuditReportJson, is_shown: Callable[[AuditGapJson], bool]
                 by_text.setdefault(entry.text, entry).checks.append(check)
                 continue
             text = located(gap["reason"], gap)
-            entry = by_text.setdefault(text, UncheckedSection(text, [gap["cure"]] if gap.get("cure") else [], [], []))
+            entry = by_text.setdefault(text, UncheckedSection(text, [gap["cure"]] if gap["cure"] else [], [], []))
             entry.checks.append(check)
             entry.ids.extend((item["node"], item["id"]) for item in gap.get("accept", ()))
     return list(by_text.values())

@@ -165,7 +165,7 @@ def records(report: AuditReportJson) -> Iterator[list[str]]:
             status, reason = ("accepted", warning["accepted"]["reason"]) if warning["accepted"] else ("warning", "")
             yield [code, status, warning["id"], *_place(warning), warning["evidence"], warning["consequence"], warning["cure"], reason]
         for gap in check["not_checked"]:
-            yield [code, "not-checked", "", *_place(gap), gap["reason"], "", gap.get("cure", ""), ""]
+            yield [code, "not-checked", "", *_place(gap), gap["reason"], "", gap["cure"], ""]
         for note in check["notes"]:
             yield [code, "note", "", *_place(note), note["text"], "", "", ""]
     for spot in report["cannot_see"]:

@@ -87,9 +87,8 @@ def _show_check(console: Console, check: "OkToStopJson") -> None:
     """Print the answer on standard error, so that scripts find the same standard output with and without it."""
     losses = check["would_lose"]
     message = check["message"]
-    # The reasons advise options of `ok-to-stop`, whereas the steps have whole commands. The previous release sends only the former.
-    reasons = [". ".join([cause["message"], *(step["text"] for step in cause["steps"])]) for cause in check.get("causes", ())]
-    details = reasons or list(check["reasons"])
+    # The reasons advise options of `ok-to-stop`, whereas the steps have whole commands.
+    details = [". ".join([cause["message"], *(step["text"] for step in cause["steps"])]) for cause in check["causes"]]
     for loss in losses[:_MAX_LISTED_LUNS]:
         details.append(f"{loss['name']} on {loss['node']} (guests: {with_mounts(describe_guests(loss['guests']), loss.get('mounts', ()))})")
     if len(losses) > _MAX_LISTED_LUNS:

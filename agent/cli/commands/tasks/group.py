@@ -100,7 +100,7 @@ def _rows(body: "TasksJson") -> list[list[TableCell]]:
             state_cell(entry["state"]),
             f"{sum(node['state'] == 'done' for node in entry['nodes'])}/{len(entry['nodes'])}",
             entry["created"],
-            FormattedValue(format_value(format_author(entry["author"], entry.get("person"))), format_value(entry["author"])),
+            FormattedValue(format_value(format_author(entry["author"], entry["person"])), format_value(entry["author"])),
             format_value(entry["reason"]),
         ]
         for entry in body["tasks"]

@@ -66,7 +66,7 @@ def show_task(console: Console, task: "TaskJson", *, heading: bool) -> None:
     summary = [printable_line(task["message"]), *([f"  step: {printable_line(task['hint'])}"] if task["hint"] else [])]
     blocks = [
         _heading(console, task) if heading else [],
-        progress_lines(console, task["nodes"], task.get("explained_nodes", ())),
+        progress_lines(console, task["nodes"], task["explained_nodes"]),
         details,
         _found_luns(console, task["luns"]),
         list(wrap_lines(console, summary)),

@@ -1,7 +1,7 @@
 """The words of the two answers, for the terminal, the HTML file and the web page.
 
-The command line calls this module itself, because it has a brief form and the previous release sends no phrases. So it must be cheap
-to import. The web page shows the phrases that the agent sends, and translates them by their keys.
+The command line calls this module itself, because it has a brief form. So it must be cheap to import. The web page shows the phrases that
+the agent sends, and translates them by their keys.
 """
 
 from collections import defaultdict

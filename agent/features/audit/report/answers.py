@@ -79,6 +79,8 @@ class _Tally:
             "by_node": dict(sorted(by_node.items())),
             "accepted": sorted(accepted),
             "doubts": {node: evidence.label_ports(why) for node, why in sorted(self.doubted.items()) if by_node[node] == CANNOT_TELL},
+            "summary": [],  # `with_phrases` words the finished answer
+            "details": [],
         }
 
 

@@ -1,6 +1,6 @@
-"""The verdict of a finished report as a sentence. The command line calls it itself, as it does for the phrases of the answers."""
+"""The verdict of a finished report as a sentence."""
 
-from agent.responses.audit import AuditCheckJson, AuditReportJson, PhraseJson
+from agent.responses.audit import AuditCheckJson, AuditResultsJson, PhraseJson
 
 CONCLUSIONS: dict[str, str | dict[str, str]] = {
     "findings": {"one": "{n} finding needs attention.", "other": "{n} findings need attention."},
@@ -21,7 +21,7 @@ CONCLUSIONS: dict[str, str | dict[str, str]] = {
 }
 
 
-def conclusion(report: AuditReportJson) -> PhraseJson:
+def conclusion(report: AuditResultsJson) -> PhraseJson:
     """Return the sentence. A fold counts as one finding, and so does a problem of the status with the warnings that repeat it."""
     warnings = [warning for check in report["checks"] for warning in check["warnings"]]
     repeated = {name for warning in warnings if not warning["accepted"] for name in warning["problems"]}

@@ -13,7 +13,7 @@ from agent.cluster.san.graph import San
 from agent.cluster.san.listing import san_json
 from agent.features.audit.acceptances.covers import Place
 from agent.features.audit.checks.core.results import NEEDS_CLUSTER, FoldedWarning, Outcome
-from agent.features.audit.model.check import Check
+from agent.features.audit.model.check import Check, parameters_of
 from agent.features.audit.model.evidence import AuditEvidence
 from agent.features.audit.report.answer_phrases import with_phrases
 from agent.features.audit.report.answers import blocks_reboot, failover_answer, reboot_answer
@@ -31,6 +31,7 @@ from agent.responses.audit import (
     AuditNoteJson,
     AuditPlaceJson,
     AuditReportJson,
+    AuditResultsJson,
     AuditVerdict,
     AuditWarningJson,
     CheckStatus,
@@ -73,7 +74,7 @@ def report_json(
     if is_empty:
         outcomes = [_without_pass(outcome, evidence) for outcome in outcomes]
     counts, examined = Counter(map(status_of, outcomes)), examined_json(evidence, san)
-    report: AuditReportJson = {
+    report: AuditResultsJson = {
         "cluster": cluster,
         "answers": with_phrases({"failover": failover, "reboot": reboot}, len({*evidence.nodes, *evidence.skipped})),
         "verdict": _verdict(counts, evidence, is_empty=is_empty),
@@ -100,8 +101,7 @@ def report_json(
     if with_inventory:
         nodes = [node_json(evidence, san, node) for node in evidence.nodes]
         report["inventory"] = {"nodes": nodes, "luns": luns_json(evidence, san), "san": san_json(san, ())}
-    report["conclusion"] = conclusion(report)
-    return report
+    return {**report, "conclusion": conclusion(report)}
 
 
 def _without_pass(outcome: Outcome, evidence: AuditEvidence) -> Outcome:
@@ -197,6 +197,7 @@ def _warning(check: Check, item: FoldedWarning, evidence: AuditEvidence, problem
         "accept_command": accept_command(item.id) if can_accept else "",
         "accepted": {"reason": item.acceptance.reason} if item.acceptance else None,
         "problems": repeated,
+        "parameters": dict(parameters_of(warning.text)),
     }
     traits = None if repeated else (code, item.is_doubt, warning.broken, consequence, item.acceptance and item.acceptance.reason)
     return document, Entry(warning, traits, place["nodes"], place["luns"], cure["cure"], [item.id], can_accept and not item.acceptance)
@@ -231,8 +232,10 @@ def _gap(
         "nodes": place["nodes"],
         "luns": place["luns"],
         "where": place["where"],
+        "cure": cure["cure"],
+        "steps": cure["steps"],
+        "parameters": dict(parameters_of(gap.text)),
     }
-    document |= {"cure": cure["cure"], "steps": cure["steps"]}
     if gap.is_limit and Effect.NEEDED not in (outcome.check.failover, outcome.check.reboot):
         document["is_limit"] = True
     if gap.cause == NEEDS_CLUSTER.code:

@@ -150,7 +150,7 @@ class ShownProblems(NamedTuple):
             step = Step(f"First end the double mount of problem {overruling[0].id}")
             return {"cure": step.text, "steps": [step.json()]}
         problems = self.repeated_by(check, item) if check is DOCTOR_CHECK else []
-        hints = {problem["hint"]: problem.get("steps", []) for problem in problems if problem["hint"]}
+        hints = {problem["hint"]: problem["steps"] for problem in problems if problem["hint"]}
         return {"cure": ". ".join(hints), "steps": [step for steps in hints.values() for step in steps]} if hints else None
 
     def consequence(self, check: Check, item: FoldedWarning) -> str:

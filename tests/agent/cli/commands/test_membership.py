@@ -24,6 +24,7 @@ REACH = {
     "one_way": [{"hears": "n1", "unheard": "n2"}],
     "cut": [],
     "problems": ["n1 receives messages from n2, but n2 receives none from n1"],
+    "failures": [],
 }
 LEVEL = {"level": 1, "highest": 1, "members": [{"name": "n1", "level": 2}, {"name": "n2", "level": None}]}
 

@@ -28,11 +28,6 @@ def test_the_advice_to_wait_names_the_command_that_can_wait(run: Any, fake_agent
     assert "  a path is new. Run `pathmesh san ok-to-stop C0 --wait`\n" in run("san", "maintenance", "C0", "on").stderr
 
 
-def test_the_reasons_of_the_previous_release_are_shown_whole(run: Any, fake_agent: Any) -> None:
-    fake_agent.answers[ROUTE] = STARTED | {"check": NO | {"reasons": ["a path is new. Repair it, and wait"]}}
-    assert "  a path is new. Repair it, and wait\n" in run("san", "maintenance", "C0", "on").stderr
-
-
 @pytest.mark.parametrize(
     ("options", "fields"),
     [((), {}), (("--expires", "never"), {"expires_seconds": None}), (("--expires", "2h"), {"expires_seconds": 7200})],

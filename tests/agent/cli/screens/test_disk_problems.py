@@ -98,7 +98,7 @@ def test_the_findings_stand_in_for_the_problems_that_have_just_ended_but_a_failu
 
 
 def test_a_map_keeps_its_flags_and_the_nodes_without_it_and_lists_the_worst_paths_first(capsys):
-    no_map = {"nodes": ["n9"], "wwid": "3600a", "message": "it is blacklisted", "hint": ""}
+    no_map = {"nodes": ["n9"], "wwid": "3600a", "message": "it is blacklisted", "hint": "", "general_hint": ""}
     show_lun(console_with(PROBLEM), "3600a", None, lun() | {"no_map": [no_map]})
     text = capsys.readouterr().out
     assert "n9: it is blacklisted" in text

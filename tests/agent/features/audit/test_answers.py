@@ -272,12 +272,3 @@ def test_the_report_has_the_words_of_the_screen_with_their_keys_and_parameters()
     assert screen(report).splitlines()[0] == f"Failover: cannot tell on n1; yes on n2. {details}"
     assert report["conclusion"] == {"key": "incomplete", "text": "No warnings, but 1 check could not be completed.", "parameters": {"n": 1}}
     assert report["conclusion"]["text"] in screen(report)
-
-
-def test_a_report_of_the_previous_release_has_the_same_screen() -> None:
-    report = report_of(giving("slow-failover", GAP), n1=SOUND, n2=SOUND)
-    expected = screen(report)
-    del report["conclusion"]
-    for answer in report["answers"].values():
-        del answer["summary"], answer["details"]
-    assert screen(report) == expected
