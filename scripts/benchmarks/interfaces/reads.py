@@ -62,8 +62,7 @@ def _log_in(site: Site) -> dict[str, str]:
     headers = {"origin": f"http://127.0.0.1:{site.first.web_port}", "content-type": "application/json"}
     with site.over_tcp(site.first.web_port, "/login", headers, json.dumps({"link": link})) as response:
         cookie = response.headers["set-cookie"].partition(";")[0]
-        key = response.headers.get(SESSION_KEY_HEADER, "")  # the previous release has none
-        return {"cookie": cookie, SESSION_KEY_HEADER: key, "accept-encoding": "gzip"}
+        return {"cookie": cookie, SESSION_KEY_HEADER: response.headers[SESSION_KEY_HEADER], "accept-encoding": "gzip"}
 
 
 def _only_log_in(site: Site) -> None:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from scripts.benchmarks.interfaces.actions import IDLE, IMPORT, REFUSED_IMPORT, START
 from scripts.benchmarks.interfaces.meters import Cost
 from scripts.benchmarks.interfaces.selection import Size
+from scripts.benchmarks.support.baseline import NO_REGRESSION
 from scripts.benchmarks.support.table import ResultRow, Statistic, Target, aligned, number_text
 
 MAX_GROWTH = 1.2
@@ -15,32 +16,30 @@ NOISE_MS = 2.0
 """A smaller figure counts as this much in a growth."""
 JUDGED_SIZE = Size(1_000)
 """The size at which the targets against the baseline apply."""
-DUMP = "history: dump"
-HELD_SHARE_OF_DUMP = 0.2
 HELD_MS = 34.0
-"""The bound on a read's held time in a run that lacks the baseline's `dump`."""
-SHARES_OF_BASELINE = {
-    f"empty: {IMPORT}": ("agent", 0.5),
-    "healthy: lun add {spare_wwid} --alias spare": ("agent", 0.5),
-    "healthy: lun set lun-0000 no-path-retry=24": ("agent", 0.5),
-    f"healthy: {START}": ("agent", 0.5),
-    f"healthy: {IDLE}": ("agent", 0.5),
-    "healthy: audit --local": ("total", 0.5),
-    "history: incidents --since 366d --summary": ("total", 0.5),
-    "healthy: san ok-to-stop CT1 --settle 0s": ("total", 0.5),
-    DUMP: ("total", 0.5),
-    "outage: check --checkmk": ("total", 0.5),
-    "outage: a scrape of the metrics port": ("agent", 0.5),
-    "outage: lun show lun-0000": ("agent", 0.5),
-    "outage: guest show 100": ("agent", 0.5),
-    f"healthy: {REFUSED_IMPORT}": ("agent", 0.1),
+"""The longest time for which a read may hold up the agent."""
+COMPARED_FIGURES = {
+    f"empty: {IMPORT}": "agent",
+    "healthy: lun add {spare_wwid} --alias spare": "agent",
+    "healthy: lun set lun-0000 no-path-retry=24": "agent",
+    f"healthy: {START}": "agent",
+    f"healthy: {IDLE}": "agent",
+    "healthy: audit --local": "total",
+    "history: incidents --since 366d --summary": "total",
+    "healthy: san ok-to-stop CT1 --settle 0s": "total",
+    "history: dump": "total",
+    "outage: check --checkmk": "total",
+    "outage: a scrape of the metrics port": "agent",
+    "outage: lun show lun-0000": "agent",
+    "outage: guest show 100": "agent",
+    f"healthy: {REFUSED_IMPORT}": "agent",
 }
-"""For the costliest rows of the previous release: the figure that counts, and the share of the baseline's that it may reach."""
+"""The rows that must not regress, each with the figure that is compared with the baseline's."""
 TARGETS = {
     "growth": "grow faster than 1.2 times the paths",
     "narrow": "are about one LUN, guest or page, and grow more than 2 times in the agent",
     "held": "are reads that hold up the agent for too long",
-    "baseline": "exceed their share of the baseline",
+    "baseline": "cost more than in the baseline",
 }
 
 
@@ -68,13 +67,7 @@ class Measured:
         return current / earlier if current is not None and earlier else None
 
 
-def held_bound(rows: Sequence[Measured]) -> float:
-    """Return the milliseconds for which a read may hold up the agent."""
-    dump = next((row.baseline.get(JUDGED_SIZE) for row in rows if row.name == DUMP), None)
-    return HELD_SHARE_OF_DUMP * dump.held if dump and dump.held else HELD_MS
-
-
-def misses(row: Measured, most_held: float) -> list[str]:
+def misses(row: Measured) -> list[str]:
     """Return the keys of the `TARGETS` that the row misses."""
     missed = []
     total, agent = row.growth("total"), row.growth("agent")
@@ -84,18 +77,16 @@ def misses(row: Measured, most_held: float) -> list[str]:
             missed.append("growth")
         if row.is_narrow and agent > MAX_NARROW_GROWTH:
             missed.append("narrow")
-    if JUDGED_SIZE in row.costs and (row.costs[JUDGED_SIZE].held or 0.0) > most_held:
+    if JUDGED_SIZE in row.costs and (row.costs[JUDGED_SIZE].held or 0.0) > HELD_MS:
         missed.append("held")
-    if row.name in SHARES_OF_BASELINE:
-        figure, share = SHARES_OF_BASELINE[row.name]
-        if (row.ratio(JUDGED_SIZE, figure) or 0.0) > share:
-            missed.append("baseline")
+    if row.name in COMPARED_FIGURES and (row.ratio(JUDGED_SIZE, COMPARED_FIGURES[row.name]) or 0.0) > NO_REGRESSION.bound:
+        missed.append("baseline")
     return missed
 
 
 def wide_table(rows: Sequence[Measured], sizes: Sequence[Size]) -> str:
     """Format one line for each row, the costliest first."""
-    largest, most_held = sizes[-1], held_bound(rows)
+    largest = sizes[-1]
     compares = any(row.baseline or row.baseline_lacks for row in rows)
     head = ["CPU ms (* has a target against the baseline)"]
     head += [f"{figure} {size}" for size in sizes for figure in ("client", "agent")]
@@ -108,9 +99,9 @@ def wide_table(rows: Sequence[Measured], sizes: Sequence[Size]) -> str:
         if compares:
             cells.append("lacks it" if row.baseline_lacks else _cell(getattr(row.baseline.get(largest), "total", None)))
             cells += [_cell(row.ratio(largest, figure), digits=2) for figure in ("total", "agent", "held")]
-        verdict = "FAILED" if row.error else " ".join(misses(row, most_held))
-        lines.append([row.name + (" *" if row.name in SHARES_OF_BASELINE else ""), *cells, verdict])
-    return aligned(lines, left=(0, len(head) - 1)) + f"The bound on `held` is {number_text(most_held)} ms at {JUDGED_SIZE} LUNs.\n\n"
+        verdict = "FAILED" if row.error else " ".join(misses(row))
+        lines.append([row.name + (" *" if row.name in COMPARED_FIGURES else ""), *cells, verdict])
+    return aligned(lines, left=(0, len(head) - 1)) + f"The bound on `held` is {number_text(HELD_MS)} ms at {JUDGED_SIZE} LUNs.\n\n"
 
 
 def _cell(value: float | None, digits: int = 1) -> str:
@@ -121,8 +112,7 @@ def _cell(value: float | None, digits: int = 1) -> str:
 
 def result_rows(rows: Sequence[Measured]) -> list[ResultRow]:
     """Return the number of rows that miss each target, and every figure as a detail."""
-    most_held = held_bound(rows)
-    missed = [key for row in rows for key in misses(row, most_held)]
+    missed = [key for row in rows for key in misses(row)]
     results = [
         ResultRow(f"interfaces: `{key}`, rows that {words}", "rows", (missed.count(key),), Target(Statistic.MEDIAN, 0))
         for key, words in TARGETS.items()

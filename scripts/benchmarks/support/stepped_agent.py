@@ -87,8 +87,7 @@ class Steps:
         """Run each reader of the host as for an admin's request, which uses no cache, and return its CPU time in milliseconds."""
         host = self._node.host
         readers: dict[str, Callable[[], Awaitable[object]]] = {"users of the maps": host._storage_loop.refresh_users}
-        runner = getattr(host._readers, "runner", host._readers)  # in the baseline, `_readers` is the runner itself
-        readers |= {loop.job.name: partial(loop.job.read, True) for loop in runner._loops}
+        readers |= {loop.job.name: partial(loop.job.read, True) for loop in host._readers.runner._loops}
         readers["health poll"] = partial(self.poll, None)
         milliseconds = {}
         for name, read in readers.items():

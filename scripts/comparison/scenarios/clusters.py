@@ -36,7 +36,7 @@ def maintenance(setup: str, recorder: Recorder) -> None:
         site.cluster.run("san", "label", *site.ports_of(serviced), "--controller", "serviced")
         site.cluster.wait(SETTLED_SECONDS)
         start = ("san", "maintenance", "serviced", "on", "--expires", "2h")
-        if site.cluster.run(*start, check=False).returncode:  # the previous release neither refuses nor knows the option
+        if site.cluster.run(*start, check=False).returncode:
             site.cluster.run(*start, "--even-if-unsafe")
         hosts.fail(serviced)
         site.step("a controller is down for maintenance", brief=True)

@@ -7,7 +7,7 @@ import click
 from agent.api.app import OPERATIONS
 from scripts.benchmarks.interfaces.actions import ACTIONS
 from scripts.benchmarks.interfaces.reads import ROUTES, all_reads, uncovered
-from scripts.benchmarks.interfaces.report import SHARES_OF_BASELINE
+from scripts.benchmarks.interfaces.report import COMPARED_FIGURES
 from scripts.benchmarks.interfaces.sweep import row_names
 
 TITLES = [row.title for row in (*all_reads(), *ACTIONS)]
@@ -31,5 +31,5 @@ def test_a_route_without_parameters_has_rows_without_being_listed() -> None:
 
 def test_the_tables_name_only_routes_and_rows_that_exist() -> None:
     assert ROUTES.keys() <= {f"{operation.method} {operation.path}" for operation in OPERATIONS}
-    assert SHARES_OF_BASELINE.keys() <= set(row_names())
+    assert COMPARED_FIGURES.keys() <= set(row_names())
     assert len(set(row_names())) == len(row_names())

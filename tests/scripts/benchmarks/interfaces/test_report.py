@@ -3,7 +3,7 @@
 import pytest
 
 from scripts.benchmarks.interfaces.meters import Cost, IdleCost
-from scripts.benchmarks.interfaces.report import DUMP, HELD_MS, Measured, held_bound, misses, result_rows, wide_table
+from scripts.benchmarks.interfaces.report import Measured, misses, result_rows, wide_table
 from scripts.benchmarks.interfaces.selection import Size
 
 SMALL, LARGE = Size(100), Size(1_000)
@@ -21,16 +21,15 @@ SMALL, LARGE = Size(100), Size(1_000)
     ],
 )
 def test_a_row_is_marked_with_the_targets_that_it_misses(small: Cost, large: Cost, is_narrow: bool, missed: list[str]) -> None:
-    assert misses(Measured("row", is_narrow, {SMALL: small, LARGE: large}), HELD_MS) == missed
+    assert misses(Measured("row", is_narrow, {SMALL: small, LARGE: large})) == missed
 
 
-def test_the_baseline_sets_the_bounds_of_its_costliest_rows() -> None:
-    dump = Measured(DUMP, costs={LARGE: Cost(100, 450, 30)}, baseline={LARGE: Cost(100, 900, 100)})
-    assert held_bound([dump]) == 20
-    assert misses(dump, 20) == ["held", "baseline"]
+def test_a_compared_row_must_not_regress() -> None:
+    dump = Measured("history: dump", costs={LARGE: Cost(100, 1_100, 40)}, baseline={LARGE: Cost(100, 900, 100)})
+    assert misses(dump) == ["held", "baseline"]
     assert [row.meets_target for row in result_rows([dump]) if not row.is_detail] == [True, True, False, False]
-    dump.costs[LARGE] = Cost(100, 400, 20)
-    assert misses(dump, 20) == []
+    dump.costs[LARGE] = Cost(100, 1_000, 30)
+    assert misses(dump) == []
 
 
 def test_the_table_marks_a_failed_row_and_one_that_the_baseline_lacks() -> None:
