@@ -90,9 +90,12 @@ class HostAccess:
         """The directory whose /dev, /sys, /proc and /etc the guards read."""
         self.paths = HostPaths(multipath.etc_dir, settings.node.state_dir, root / "dev/mapper", root / "sys", root, root / "etc/machine-id")
         self.programs = HostProgramRunner(read_only=multipath.monitor_only)
-        self.in_use: UsageCheck = HostUsageCheck(programs=self.programs)
-        if has_own_devices:
-            self.in_use = StackUsageCheck(root)
+        self.in_use = self._usage_check(with_boot=True)
+
+    def _usage_check(self, *, with_boot: bool) -> UsageCheck:
+        if self.guarded_root == Path("/"):
+            return HostUsageCheck(programs=self.programs, with_boot=with_boot)
+        return StackUsageCheck(self.guarded_root, with_boot)
 
     def ports(self) -> set[str]:
         """Return the host's ports (see `host_ports`)."""
@@ -124,6 +127,7 @@ class HostAccess:
             node=self._node,
             read_only=self._settings.multipath.monitor_only,
             in_use=self.in_use,
+            in_use_now=self._usage_check(with_boot=False),
             renames=HostRenameCheck(self.device_root, self.programs.sibling() if self.is_real else None, self.has_tools, read_guests),
             attached=guarded.attached_wwids,
             arriving=arriving,

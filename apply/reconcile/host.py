@@ -21,6 +21,8 @@ class ReconcileHost:
     """The name of the host in hints."""
     read_only: bool = False
     in_use: UsageCheck
+    in_use_now: UsageCheck
+    """Like `in_use`, but an entry that only the next boot needs is no user."""
     renames: RenameCheck
     on_rename: Callable[[Rename], None] = lambda _: None
     """Called after a map has got another name."""

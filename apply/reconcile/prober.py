@@ -20,7 +20,7 @@ from apply.reconcile.plan import Plan, UsedMaps
 from apply.reconcile.preflight import conflict_error
 from apply.reconcile.probes import Answer, Planning, Probe
 from apply.volumes.boot.entries import read_entries
-from apply.volumes.in_use import entry_with_name, refers_to_lun
+from apply.volumes.in_use import UsageCheck, entry_with_name, refers_to_lun
 from apply.volumes.inventory.reader import describe_unread
 from store.codes.finding import Finding, finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
@@ -44,7 +44,8 @@ class Prober:
             probes.KERNEL_LUNS: self._kernel_luns,
             probes.GUESTS_OF_LUNS: self._guests_of_luns,
             probes.OPEN_PATHS: host.open_paths,
-            probes.MAP_USERS: self._map_users,
+            probes.MAP_USERS: partial(_map_users, host.in_use),
+            probes.RUNNING_USERS: partial(_map_users, host.in_use_now),
             probes.NEW_MAP_ERRORS: missing.deferred,
             probes.PATH_USERS: host.renames.users_of_paths,
             probes.BINDINGS: lambda live: run_in_thread(bound_names, paths, live),
@@ -81,14 +82,15 @@ class Prober:
         disks = (await self._host.guest_disks()).disks
         return {wwid: disk.guest for wwid, name in names.items() for disk in disks if refers_to_lun(disk.path, wwid, name)}
 
-    async def _map_users(self, names: Mapping[str, str]) -> UsedMaps:
-        return {wwid: (name, use) for wwid, name in names.items() if (use := await self._host.in_use.reason(wwid, name))}
-
     async def _registered_keys(self, plan: Plan) -> list[Finding]:
         wanted = plan.target.rendered
         before = ReservationKeys(plan.host.saved_main, plan.host.saved_overrides.merged("defaults"))
         after = ReservationKeys(wanted.main, wanted.overrides.merged("defaults"))
         return await check_reservation_keys(before, after, plan.snapshot, self._daemon.ask)
+
+
+async def _map_users(check: UsageCheck, names: Mapping[str, str]) -> UsedMaps:
+    return {wwid: (name, use) for wwid, name in names.items() if (use := await check.reason(wwid, name))}
 
 
 def overload_or(error: PathmeshError) -> PathmeshError:

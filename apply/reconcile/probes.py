@@ -46,6 +46,7 @@ KERNEL_LUNS: Probe[Observation, tuple[Collection[str], Collection[str]]] = Probe
 GUESTS_OF_LUNS: Probe[_Names, _Names] = Probe("a guest whose configuration has the LUN")
 OPEN_PATHS: Probe[_Disks, Mapping[str, Blocker]] = Probe("the programs that have a path device open")
 MAP_USERS: Probe[_Names, UsedMaps] = Probe("the users of maps")
+RUNNING_USERS: Probe[_Names, UsedMaps] = Probe("the users of maps, without those of the next boot")
 NEW_MAP_ERRORS: Probe[_Disks, Mapping[str, Finding]] = Probe("why LUNs with these path devices must not get a map now")
 PATH_USERS: Probe[_Disks, Mapping[str, str]] = Probe("the units that a new map on these path devices would stop")
 BINDINGS: Probe[DaemonSnapshot, _Names] = Probe("the names that multipathd has generated")

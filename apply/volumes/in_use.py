@@ -32,10 +32,11 @@ class UsageCheck(Protocol):
 
 
 class HostUsageCheck:
-    """The usage check of a real host. `root` contains /sys, /proc, /dev and /etc."""
+    """The usage check of a real host. `root` contains /sys, /proc, /dev and /etc. Without `with_boot`, an entry is no user."""
 
-    def __init__(self, root: Path = Path("/"), programs: ProgramRunner | None = None) -> None:
+    def __init__(self, root: Path = Path("/"), programs: ProgramRunner | None = None, *, with_boot: bool = True) -> None:
         self._root = root
+        self._with_boot = with_boot
         self._programs = programs or HostProgramRunner()
 
     async def reason(self, wwid: str, name: str = "") -> str:
@@ -55,7 +56,7 @@ class HostUsageCheck:
         device = next((device for device in inventory.maps_of(wwid) if device.is_map), None)
         if device is not None and (use := first_use(inventory.holders(device), inventory.uses(device, ()))):
             return use
-        if entry := use_at_boot(self._root, wwid, name, device.kernel if device is not None else ""):
+        if self._with_boot and (entry := use_at_boot(self._root, wwid, name, device.kernel if device is not None else "")):
             return entry
         if inventory.unread:
             return f"cannot determine whether it is in use: {describe_unread(inventory.unread)[0]}"

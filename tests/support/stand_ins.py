@@ -106,6 +106,7 @@ def make_reconcile_host(**parts):
 
     stand_ins = {
         "in_use": NullUsageCheck(),
+        "in_use_now": parts.get("in_use", NullUsageCheck()),
         "renames": NullRenameCheck(),
         "blocked": tuple,
         "udev_properties": lambda device: {},

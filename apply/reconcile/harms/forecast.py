@@ -106,8 +106,9 @@ def _next_entries(loaded: Statement, files: Statement, built_in: BuiltIn, model:
     for key, values in device_entries(files).items():
         if key.matches(*model):
             entry = entries.pop(key, {}) | values
-            if QUEUE_FEATURE in values.get("features", "") and RETRIES not in entry:
-                entry[RETRIES] = None  # it becomes `queue` only if multipathd merges the entry with another one
+            has_weaker_count = any(RETRIES in weaker for weaker in (files.merged("defaults"), *entries.values()))
+            if QUEUE_FEATURE in values.get("features", "") and RETRIES not in entry and has_weaker_count:
+                entry[RETRIES] = None  # the feature replaces that count only if multipathd merges the entry with another one
             entries[key] = entry
     return list(entries.values())
 

@@ -164,6 +164,6 @@ def _ends_outage(plan: Plan, comparison: Comparison, new_maps: Mapping[str, str]
         wwid for wwid, fate in comparison.after.items() if fate.queueing.is_known and is_shorter(comparison.before[wwid], fate.queueing)
     ]
     working = yield from working_since(plan, live, longer)
-    if (yield from probes.MAP_USERS({wwid: live.names[wwid] for wwid in longer if wwid not in working} | dict(new_maps))):
+    if (yield from probes.RUNNING_USERS({wwid: live.names[wwid] for wwid in longer if wwid not in working})):
         return True
-    return bool((yield from probes.GUESTS_OF_LUNS(new_maps)))
+    return bool((yield from probes.MAP_USERS(new_maps)) or (yield from probes.GUESTS_OF_LUNS(new_maps)))

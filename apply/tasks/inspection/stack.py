@@ -112,6 +112,7 @@ class StackUsageCheck(NamedTuple):
     """The `UsageCheck` for a host without dmsetup, such as a simulated one."""
 
     root: Path
+    with_boot: bool = True
 
     async def reason(self, wwid: str, name: str = "") -> str:
         """Return the first user of the LUN's map, or an empty string."""
@@ -120,7 +121,9 @@ class StackUsageCheck(NamedTuple):
     def _first_user(self, wwid: str, name: str) -> str:
         stack = read_stack(wwid, (), self.root)
         user = next(iter(find_users(stack, {}).obstacles), "")
-        return user or use_at_boot(self.root, wwid, name, stack.map.kernel if stack.map else "")
+        if user or not self.with_boot:
+            return user
+        return use_at_boot(self.root, wwid, name, stack.map.kernel if stack.map else "")
 
 
 def label(device: BlockDevice) -> str:

@@ -102,6 +102,7 @@ async def test_swap(root: Path, device: str) -> None:
 async def test_fstab(root: Path, spec: str) -> None:
     (root / "etc/fstab").write_text(f"{spec} /srv/later ext4 noauto 0 0\n")
     assert await HostUsageCheck(root).reason(W) == "listed in fstab for /srv/later"
+    assert await HostUsageCheck(root, dmsetup(root, "echo 0"), with_boot=False).reason(W) == ""
 
 
 @pytest.mark.parametrize(

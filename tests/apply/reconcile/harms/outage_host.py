@@ -54,6 +54,8 @@ class OutageHost(RestartableHost):
         self.restart()
 
     def restart(self, **checks):
+        self.checks = checks
+
         async def guest_disks():
             return GuestDisks(self.guests)
 

@@ -105,10 +105,11 @@ async def test_only_the_used_map_without_a_path_keeps_a_value(host):
     assert [await host.seconds(wwid) for wwid in (A, B, C)] == ["queue", 0, 0]
 
 
-async def test_a_longer_time_takes_effect_at_once(host):
+@pytest.mark.parametrize("longer", [QUEUE, config(overrides=device('features "1 queue_if_no_path"'))])
+async def test_a_longer_time_takes_effect_at_once(host, longer):
     await in_outage(host, config(no_path_retry="12"))
     await host.apply(FAIL)
-    outcome = await host.apply(QUEUE)
+    outcome = await host.apply(longer)
     assert (await host.seconds(A), host.keeps, notes(outcome)) == ("queue", False, [])
 
 

@@ -11,6 +11,7 @@ from apply.volumes.names.guests import GuestDisk
 from apply.volumes.names.model import Blocker
 from tests.apply.reconcile.harms.outage_host import DOWN, UP, block, config, notes
 from tests.apply.reconcile.restartable_host import A, B, C, D
+from tests.support.stand_ins import NullUsageCheck
 
 pytestmark = pytest.mark.anyio
 
@@ -57,12 +58,17 @@ async def with_unneeded_lun(host):
     return config(no_path_retry="12", others=(Lun(D, "new"),))
 
 
+async def with_longer_time_for_fstab(host):
+    host.restart(in_use_now=NullUsageCheck(), **host.checks)
+    return await with_longer_time(host)
+
+
 async def with_longer_time_and_paths(host):
     return config(no_path_retry="queue")
 
 
 WAYS_ON = [with_removals, with_force, with_longer_time, with_lun_of_fstab, with_lun_of_guest]
-NO_WAYS_ON = [with_unneeded_lun, with_longer_time_and_paths]
+NO_WAYS_ON = [with_unneeded_lun, with_longer_time_for_fstab, with_longer_time_and_paths]
 
 
 async def test_the_apply_waits_for_a_working_path_and_names_the_line(host):
