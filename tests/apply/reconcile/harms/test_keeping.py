@@ -7,6 +7,7 @@ import pytest
 from apply.cells.apply_outcome import ApplyState, outcome_detail
 from apply.config.model import Lun
 from apply.files.render import MAIN_DROP_IN, QUEUEING_DROP_IN
+from apply.multipathd.client import DaemonDown
 from apply.reconcile.harms.comparison import RECOVERY_SECONDS
 from store.codes.advice import Role
 from tests.apply.reconcile.harms.outage_host import DOWN, UP, block, config, device, notes, own_section
@@ -231,6 +232,14 @@ async def test_a_flush_on_the_deletion_of_the_last_path_is_kept_off(host):
     assert host.reconciler.last_snapshot.loaded_settings(A)["flush_on_last_del"] == "yes"
 
 
+async def test_a_flush_that_a_removed_line_may_have_hidden_is_kept_off(host):
+    host.write(device("flush_on_last_del no"))
+    await host.read_files()
+    await in_outage(host)
+    host.write("")
+    assert (await host.apply(config({"failback": "manual"}, no_path_retry="queue"))).kept_queueing[A].flush == "no"
+
+
 @pytest.mark.parametrize(("states", "count"), [(DOWN, 1), (UP, 0)])
 @pytest.mark.parametrize(("keyword", "first", "second"), [("dev_loss_tmo", "infinity", "30"), ("queue_without_daemon", "yes", "no")])
 async def test_a_setting_that_no_lun_can_have_gets_a_note(host, states, count, keyword, first, second):
@@ -271,6 +280,13 @@ async def test_the_apply_waits_for_a_map_that_queues_without_a_path_device(host,
     else:
         wanted = config({"no_path_retry": "queue"}) if way_on == "a longer time" else replace(wanted, allows_removals=True)
     assert (await host.apply(wanted)).applied == wanted.digest
+    assert (await host.apply(QUEUE)).applied == QUEUE.digest, "multipathd has nothing left to forget"
+
+
+async def test_the_array_of_a_map_without_a_path_device_may_have_any_value(host):
+    await host.apply(QUEUE)
+    host.set_paths(A, ())
+    assert A in (await host.apply(replace(config(no_path_retry="queue", polling_interval="2"), allows_removals=True))).kept_queueing
 
 
 async def test_a_map_whose_paths_were_deleted_gets_its_settings_back_when_they_return(host):
@@ -291,6 +307,12 @@ async def test_a_used_map_keeps_its_time_on_a_waiting_node_until_an_admin_consen
     assert (outcome.state, await host.seconds(A), outcome.kept_queueing[A].cause) == (ApplyState.PENDING, "queue", "waiting")
     assert (host.reconciler.withheld[0], host.reconciler.needs_no_consent) == ("shorten the queueing of db", False)
     assert ((await host.apply(FAIL)).state, await host.seconds(A)) == (ApplyState.IN_SYNC, 0)
+
+
+async def test_a_waiting_node_needs_consent_as_long_as_its_maps_cannot_be_examined(host):
+    await host.apply(QUEUE)
+    await host.apply(replace(FAIL, may_remove=False, waits=True, error=DaemonDown("down")), force=True)
+    assert not host.reconciler.needs_no_consent
 
 
 async def test_the_report_has_the_kept_values(host):

@@ -4,8 +4,8 @@ import pytest
 
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
-from tests.apply.reconcile.harms.outage_host import DOWN, block, config, device, notes
-from tests.apply.reconcile.restartable_host import A, B, desired
+from tests.apply.reconcile.harms.outage_host import DOWN, UP, block, config, device, notes
+from tests.apply.reconcile.restartable_host import A, B, C, desired
 
 pytestmark = pytest.mark.anyio
 
@@ -62,6 +62,15 @@ async def test_it_follows_the_hosts_own_file(host):
 
 async def test_a_flush_is_kept_off(host):
     assert (await host.apply(config(overrides=device("flush_on_last_del yes")))).kept_queueing[B].flush == "no"
+    assert not (await host.apply(config(others=(Lun(B, options={"flush_on_last_del": "always"}),)))).kept_queueing
+
+
+async def test_a_rollback_of_the_luns_own_value_gives_it_the_hosts_time_again(host):
+    host.set_paths(C, UP)
+    vendor = device("no_path_retry fail")
+    await host.apply(config(others=(Lun(B), Lun(C)), overrides=vendor))
+    bad = (Lun(B, options={"no_path_retry": "2"}), Lun(C, options={"path_selector": "unknown 0"}))
+    assert ((await host.apply(config(others=bad, overrides=vendor))).state, await host.seconds(B)) == (ApplyState.FAILED, 300)
 
 
 async def test_an_emptied_configuration_leaves_no_file(host):

@@ -149,6 +149,15 @@ async def test_a_property_rule_is_matched_against_udev(host, properties, waits):
     assert bool((await host.reconciler.preview(CHANGE)).refused) == waits
 
 
+async def test_a_loaded_rule_that_multipathd_does_not_apply_delays_nothing(host):
+    rule = block("blacklist", 'property "ID_ATA"')  # the simulated daemon has no properties
+    host.write(rule)
+    await host.apply(FIRST)
+    host.properties["sdba"] = {"ID_ATA": "1"}
+    host.write(rule + block("blacklist", 'devnode "^vd"'))
+    assert (await host.apply(CHANGE)).state is ApplyState.IN_SYNC
+
+
 @pytest.mark.parametrize(
     ("line", "value", "is_refused"),
     [
