@@ -22,8 +22,8 @@ class WriteResult:
     dry_run: bool
     renames: Renames
     """The input of `agent.reports.used_names`."""
-    activations: tuple[Finding, ...] = ()
-    """The warnings about LVM's autoactivation and about NVMe connects."""
+    host_warnings: tuple[Finding, ...] = ()
+    """The warnings from the nodes' reports: about LVM's autoactivation, NVMe connects and kept queueing."""
 
     @property
     def edit(self) -> Dot | None:
@@ -48,7 +48,7 @@ class WriteResult:
     @property
     def warnings(self) -> tuple[Finding, ...]:
         """The warnings about the write."""
-        return (*self.summary.warnings, *self.activations)
+        return (*self.summary.warnings, *self.host_warnings)
 
     @property
     def diff(self) -> str:

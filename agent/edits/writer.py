@@ -21,6 +21,7 @@ from agent.edits.decision import Decider, Gathered, NodeQuery, Submission, Valid
 from agent.edits.draft import summarize_draft
 from agent.edits.empty_input_check import check_config_not_emptied
 from agent.edits.lun_references import headers_by_wwid
+from agent.edits.queueing.forecast import write_notes
 from agent.edits.renames import find_renames
 from agent.edits.resolution import resolution_changes
 from agent.edits.trial_writes import TrialRequest, end_draft, resolution_draft
@@ -237,6 +238,7 @@ class EditWriter:
                 "nothing was written: the request changes nothing here, but other nodes may have a change that this node failed to save"
             )
             raise UnavailableError(message, code=STORAGE_FAILED, hint="Make the change on another node")
+        warnings += tuple(write_notes(self._view, [edit.changes for edit in edits], proposal.draft.after))
         # The runner passes the edits to the engine before it first yields.
         assert self._decider.is_current(proposal), "an edit was committed between the decision and its submission"
         dots = await self._runner.submit_parts([*approvals, *edits], dry_run=dry_run) if edits else ()

@@ -12,12 +12,11 @@ from typing import NamedTuple
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.host_facts import parse_tools_version, reported_backports
-from agent.cluster.view.queries.unapplied import apply_detail, reported_local_values
+from agent.cluster.view.queries.unapplied import apply_detail, audited_settings, reported_local_values
 from agent.reports.status import node_apply_json
 from agent.responses.status import LunValueJson
 from apply.cells.apply_outcome import ApplyState
-from apply.cells.audit.facts import read_facts
-from apply.cells.audit.failover import FailoverFacts, Setting
+from apply.cells.audit.failover import Setting
 from apply.cells.multipath_map import MapDetail
 from apply.cells.situations import Inventory, split_cell
 from apply.files.render import DROP_IN_NAMES, Rendered, render_drop_ins
@@ -30,7 +29,7 @@ from apply.syntax.effective_value import array_settings, printed_values, same_va
 from store.codes.host import QUEUEING_KEPT
 from store.codes.maps import MAP_DIFFERS
 from store.document import DEFAULTS, WWID_PREFIX
-from store.health.cells import AUDIT_FACTS, CellView
+from store.health.cells import CellView
 from store.health.matrix import CellState, EffectiveCell, Row
 
 _ALWAYS_LISTED = "no_path_retry"
@@ -92,7 +91,7 @@ def _values_on(view: ClusterView, node: str, wwid: str, cell: CellView) -> dict[
     disk = split_cell(cell).inventory
     configured = _configured_values(view, node, wwid, disk)
     values = dict(configured)
-    settings = list(_audited_settings(view, node, wwid))
+    settings = audited_settings(view, node).get(wwid, ())
     for setting in settings:
         audited = _audited_value(setting)
         if setting.keyword in configured:
@@ -170,16 +169,6 @@ def _rendered_on(view: ClusterView, node: str, wwid: str) -> Rendered:
     return render_drop_ins(
         replace(model, luns={wwid: model.luns[wwid]}), digest="", tools_version=version, backports=reported_backports(facts)
     )
-
-
-def _audited_settings(view: ClusterView, node: str, wwid: str) -> Iterator[Setting]:
-    """Yield the settings that the node has read from multipathd since its last apply."""
-    facts, error = read_facts(view.cell(node, AUDIT_FACTS, FailoverFacts.SUBJECT), FailoverFacts)
-    if facts is None or error:
-        return
-    for group in facts.groups:
-        if group.array is not None and wwid in group.luns:
-            yield from group.array.settings
 
 
 def _audited_value(setting: Setting) -> _Value:

@@ -11,8 +11,8 @@ ProblemJson = Mapping[str, object]
 _MAX_LISTED = 5
 _ORDER = {"error": 0, "warning": 1, "info": 2}
 _PLURAL_MESSAGES = {"alias-changed": "maps are renamed", "map-removed": "maps are removed", "alias-digit": "names end in a digit"}
-_NEVER_MERGED = frozenset({"used-name-lost", "used-name-given", "rename-waits"})
-"""Each of these warnings lists other guests, mounts and files, which the admin must change."""
+_NEVER_MERGED = frozenset({"used-name-lost", "used-name-given", "rename-waits", "queueing-kept"})
+"""Each of these warnings lists other maps, guests, mounts or files, which the admin must know."""
 
 
 def group_problems(problems: Iterable[ProblemJson], *, verbose: bool) -> list[ProblemJson]:

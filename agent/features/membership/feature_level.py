@@ -6,6 +6,7 @@ The effects are previewed first, because the level can never be lowered.
 from dataclasses import dataclass, replace
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.edits.queueing.forecast import queueing_notes_for
 from agent.edits.writer import EditWriter
 from agent.features.membership.admins import require_admin
 from agent.responses.membership import LevelChangesJson, LevelJson, LunEffectJson
@@ -53,6 +54,7 @@ def level_changes(target: int, registers: RegisterMap, view: ClusterView, hosts:
     existing = {*advise_defaults(before, hosts)}
     remarks = [problem for problem in advise_defaults(after, hosts) if problem not in existing]
     moved = place_defaults(after, after.defaults).luns.keys() - place_defaults(before, before.defaults).luns.keys()
+    applying = [node for node in view.node_names() if not view.config.is_held(node)]
     return LevelChanges(
         luns,
         more,
@@ -63,6 +65,7 @@ def level_changes(target: int, registers: RegisterMap, view: ClusterView, hosts:
             *level_change_notices(before, after, hosts),
             *_task_remarks(before.level, target),
             *backport_remarks(before, after, hosts),
+            *queueing_notes_for(view, applying, view.config.document, target),
         ),
     )
 

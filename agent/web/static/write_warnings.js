@@ -7,13 +7,15 @@ import { messageView } from "./widgets/command.js";
 import { notice } from "./widgets/notices.js";
 
 const MAX_GUESTS = 4;
+/** The agent sends only a few warnings about kept queueing, and each names other maps, so they are not merged. */
+const kindOf = ({ code, message }) => (!code || code === "queueing-kept" ? message : code);
 
 /** Show a notice for each kind of warning in a response, except for the `shown` ones, which the user has confirmed in a preview. */
 export function showWriteWarnings({ body, unreplicated, shown }) {
   if (unreplicated) notice(t("shared.unreplicated"), { warning: true });
   const confirmed = new Set(shown.map((warning) => asFinding(warning).message));
   const findings = findingsOf(body).filter(({ severity, message }) => severity !== "info" && !confirmed.has(message));
-  for (const [first, ...alike] of Map.groupBy(findings, ({ code, message }) => code ?? message).values()) {
+  for (const [first, ...alike] of Map.groupBy(findings, kindOf).values()) {
     const message = alike.length > 0 ? t("configuration.alike", { message: first.message, n: alike.length }) : first.message;
     notice(message, { warning: true, view: messageView(message, { lang: "en" }, first.hint, first.steps) });
   }

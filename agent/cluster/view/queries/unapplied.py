@@ -1,17 +1,19 @@
 """The parts of the configuration that have no effect on a node although it has applied them: kept names and maps, and local values."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.apply_outcome import APPLY_ID, ApplyDetail
+from apply.cells.audit.facts import read_facts
+from apply.cells.audit.failover import FailoverFacts, Setting
 from apply.cells.local_values import LocalValue, local_value_findings
 from apply.cells.map_names import KeptName
 from apply.options.multipath import PER_MAP
 from store.codes.finding import Finding, Subject, finding
 from store.codes.host import CHECKER_REJECTED, PRUNE_DEFERRED, QUEUEING_KEPT
 from store.errors import abbreviate_list
-from store.health.cells import MULTIPATH_APPLY
+from store.health.cells import AUDIT_FACTS, MULTIPATH_APPLY
 
 _OF_ONE_MAP = frozenset({"alias", *(name.replace("-", "_") for name in PER_MAP)})
 
@@ -65,13 +67,25 @@ def reported_local_values(view: ClusterView, node: str, wwid: str) -> list[Local
     return list((shared | own).values())
 
 
+def audited_settings(cells: ReportedCells, node: str) -> dict[str, Sequence[Setting]]:
+    """Return the settings that a node has read from multipathd since its last apply, by WWID."""
+    facts, error = read_facts(cells.cell(node, AUDIT_FACTS, FailoverFacts.SUBJECT), FailoverFacts)
+    settings: dict[str, Sequence[Setting]] = {}
+    if facts is None or error:
+        return settings
+    for group in facts.groups:
+        if group.array is not None:
+            settings |= dict.fromkeys(group.luns, group.array.settings)
+    return settings
+
+
 def unapplied_findings(view: ClusterView, wwid: str) -> list[Finding]:
     """Return the notes about one LUN. Nodes that report the same share a note."""
     nodes_by_note: dict[Finding, list[str]] = {}
     for node in view.node_names():
         for note in _notes_of(view, node, wwid):
             nodes_by_note.setdefault(note, []).append(node)
-    return [_on_nodes(note, wwid, nodes) for note, nodes in nodes_by_note.items()]
+    return [on_nodes(note, nodes)._replace(about=Subject.LUN, ids=(wwid,)) for note, nodes in nodes_by_note.items()]
 
 
 def _notes_of(view: ClusterView, node: str, wwid: str) -> Iterator[Finding]:
@@ -85,5 +99,6 @@ def _notes_of(view: ClusterView, node: str, wwid: str) -> Iterator[Finding]:
     yield from local_value_findings(local_values_of(view, node, wwid))
 
 
-def _on_nodes(note: Finding, wwid: str, nodes: list[str]) -> Finding:
-    return note._replace(message=f"on {abbreviate_list(nodes, 8)}: {note.message}", about=Subject.LUN, ids=(wwid,), nodes=tuple(nodes))
+def on_nodes(note: Finding, nodes: Sequence[str]) -> Finding:
+    """Return a host's note with the nodes that it concerns."""
+    return note._replace(message=f"on {abbreviate_list(nodes, 8)}: {note.message}", nodes=tuple(nodes))
