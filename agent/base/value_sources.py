@@ -9,7 +9,7 @@ VALUE_SOURCES = {
     "multipathd-default": "default of multipathd",
     "detected": "detected by multipathd",
     "name-kept": "the rename is postponed",
-    "queueing-kept": "kept until the conflict is resolved",
+    "queueing-kept": "kept to protect the map's I/O",
     "no-report": "no current report",
     "behind": "not applied yet",
     "apply-failed": "the apply has failed",

@@ -5,14 +5,14 @@ of its own files that it reports with the apply, and from the audit's facts, whi
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import PurePath
 from typing import NamedTuple
 
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.host_facts import parse_tools_version, reported_backports
-from agent.cluster.view.queries.unapplied import apply_detail, audited_settings, reported_local_values
+from agent.cluster.view.queries.unapplied import audited_settings, kept_queueing, may_keep_more_queueing, reported_local_values
 from agent.reports.status import node_apply_json
 from agent.responses.status import LunValueJson
 from apply.cells.apply_outcome import ApplyState
@@ -23,9 +23,9 @@ from apply.files.render import DROP_IN_NAMES, Rendered, render_drop_ins
 from apply.options.multipath import Precedence, precedence_of
 from apply.options.option import OptionGroup
 from apply.options.tables import OPTIONS_BY_KEYWORD
-from apply.reconcile.reconciler import MAX_NAME_NOTES
 from apply.reconcile.setting_origins import BUILT_IN, DEFAULT, DETECTED, FALLBACK, UNKNOWN
 from apply.syntax.effective_value import array_settings, printed_values, same_value
+from apply.syntax.queueing import FLUSH, RETRIES
 from store.codes.host import QUEUEING_KEPT
 from store.codes.maps import MAP_DIFFERS
 from store.document import DEFAULTS, WWID_PREFIX
@@ -100,18 +100,23 @@ def _values_on(view: ClusterView, node: str, wwid: str, cell: CellView) -> dict[
             values[setting.keyword] = audited
     if _contradicts(split_cell(cell).situation.detail, values.get(_ALWAYS_LISTED, _NOT_REPORTED).text):
         values[_ALWAYS_LISTED] = _CONTRADICTED
-    if _keeps_queueing(view, node, wwid, values.get(_ALWAYS_LISTED)):
-        in_effect = next((setting.value for setting in settings if setting.keyword == _ALWAYS_LISTED), None)
-        values[_ALWAYS_LISTED] = _Value(in_effect, "queueing-kept")
+    values |= _kept_values(view, node, wwid, values.get(_ALWAYS_LISTED), settings)
     if "alias" in values and values["alias"].text != disk.map_name:
         values["alias"] = _Value(disk.map_name or wwid, "name-kept")
     return values
 
 
-def _keeps_queueing(view: ClusterView, node: str, wwid: str, value: _Value | None) -> bool:
-    """Return whether a conflict holds the map's queueing. If the node's notes were cut, that also explains a `value` that differs."""
-    noted = [note.wwid for note in apply_detail(view, node).notes if note.code == QUEUEING_KEPT]
-    return wwid in noted or (len(noted) >= MAX_NAME_NOTES and value == _CONTRADICTED)
+def _kept_values(view: ClusterView, node: str, wwid: str, retries: _Value | None, audited: Iterable[Setting]) -> dict[str, _Value]:
+    """Return the values that the map keeps, by keyword. If the node's list of such maps is cut, that explains `retries` that differ."""
+    kept = kept_queueing(view, node).get(wwid)
+    if kept is not None and (kept.retries or kept.flush):
+        values = {RETRIES: kept.retries, FLUSH: kept.flush}
+        return {keyword: _Value(text, QUEUEING_KEPT) for keyword, text in values.items() if text}
+    may_be_unlisted = retries == _CONTRADICTED and may_keep_more_queueing(view, node)
+    if kept is None and not may_be_unlisted:
+        return {}
+    in_effect = next((setting.value for setting in audited if setting.keyword == RETRIES), None)
+    return {RETRIES: _Value(in_effect, QUEUEING_KEPT)}
 
 
 def _checked(written: _Value, setting: Setting) -> _Value:

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from agent.base.settings.schema import STANDALONE_FILE
+from store.limits import limit
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 
 pytestmark = pytest.mark.slow
@@ -65,10 +66,10 @@ def test_a_conflict_shortens_no_queueing_but_an_admin_still_can():
             assert nodes_that_keep(n1) == [] and "no_path_retry 120" not in n2.ask_host("show config").replace('"', "")
 
 
-@pytest.mark.parametrize(("section", "notes"), [(("defaults", "set"), 10), (("lun", "set", "db"), 0)])
-def test_a_shorter_polling_interval_keeps_the_time_and_the_lun_shows_why(section, notes, monkeypatch):
-    for module in ("apply.reconcile.reconciler", "agent.reports.lun_values"):
-        monkeypatch.setattr(f"{module}.MAX_NAME_NOTES", notes)
+@pytest.mark.parametrize(("section", "listed"), [(("defaults", "set"), 48), (("lun", "set", "db"), 0)])
+def test_a_shorter_polling_interval_keeps_the_time_and_the_lun_shows_why(section, listed, monkeypatch):
+    monkeypatch.setattr("apply.cells.apply_outcome.limit", lambda name: listed if name == "kept_queueing" else limit(name))
+    monkeypatch.setattr("apply.reconcile.reconciler.MAX_NAME_NOTES", listed)
     with virtual_nodes(2) as cluster:
         n1, n2 = cluster.nodes
         connect_lun(cluster)

@@ -1,4 +1,4 @@
-"""The parts of the configuration that have no effect on a node although it has applied them: kept names and maps, and local values."""
+"""The parts of the configuration that have no effect on a node that has applied them: kept names, maps and queueing, and local values."""
 
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -7,9 +7,11 @@ from agent.cluster.view.reported_cells import ReportedCells
 from apply.cells.apply_outcome import APPLY_ID, ApplyDetail
 from apply.cells.audit.facts import read_facts
 from apply.cells.audit.failover import FailoverFacts, Setting
+from apply.cells.kept_queueing import Cause, KeptQueueing
 from apply.cells.local_values import LocalValue, local_value_findings
 from apply.cells.map_names import KeptName
 from apply.options.multipath import PER_MAP
+from store.codes.entry import Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.host import CHECKER_REJECTED, PRUNE_DEFERRED, QUEUEING_KEPT
 from store.errors import abbreviate_list
@@ -43,6 +45,26 @@ def kept_names(view: ClusterView, node: str) -> dict[str, KeptName]:
         if wwid in model.enabled_wwids and name != model.name_of(wwid):
             kept.setdefault(wwid, KeptName(wwid, name, model.name_of(wwid), "the map or its name is in use"))
     return kept
+
+
+def kept_queueing(cells: ReportedCells, node: str) -> dict[str, KeptQueueing]:
+    """Return the queueing that a node's maps keep according to its last report, by WWID. See also `may_keep_more_queueing`."""
+    apply = apply_detail(cells, node)
+    if apply.kept_queueing:
+        return {item.wwid: item for item in apply.kept_queueing}
+    # The previous release keeps a time only during a conflict, and reports only a note.
+    kept = {}
+    for note in apply.notes:
+        if note.code == QUEUEING_KEPT and note.wwid and (cell := cells.maps(node).cells.get(note.wwid)):
+            kept[note.wwid] = KeptQueueing(note.wwid, cell.inventory.map_name or note.wwid, Cause.CONFLICT.value)
+    return kept
+
+
+def may_keep_more_queueing(cells: ReportedCells, node: str) -> bool:
+    """Return whether `kept_queueing` may be incomplete. The previous release does not count the maps that have no note."""
+    apply = apply_detail(cells, node)
+    is_of_previous_release = not apply.kept_queueing and bool(kept_queueing(cells, node))
+    return bool(apply.kept_queueing_omitted or is_of_previous_release)
 
 
 def postponed_removals(cells: ReportedCells, node: str) -> dict[str, Finding]:
@@ -93,9 +115,8 @@ def _notes_of(view: ClusterView, node: str, wwid: str) -> Iterator[Finding]:
         yield kept.to_finding()
     if removal := postponed_removals(view, node).get(wwid):
         yield removal
-    for note in apply_detail(view, node).notes:
-        if note.code == QUEUEING_KEPT and note.wwid == wwid:
-            yield finding(QUEUEING_KEPT, note.message)
+    if queueing := kept_queueing(view, node).get(wwid):
+        yield queueing.to_finding()._replace(severity=Severity.INFO)
     yield from local_value_findings(local_values_of(view, node, wwid))
 
 
