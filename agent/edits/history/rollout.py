@@ -90,14 +90,15 @@ async def newest_config_edit(history: EditHistory) -> Dot:
 
 
 def _mark_effects(nodes: list[NodeRolloutJson], effects: EditEffects) -> None:
-    """Mark the members on which a rename waits as failed, and note a postponed removal or a value of the host's own."""
+    """Mark the members on which a rename waits as failed, and note kept queueing, a postponed removal or a value of the host's own."""
     for node in nodes:
         if node["state"] != ROLLOUT_APPLIED:
             continue
-        kept = effects.kept_name(node["node"])
+        name = node["node"]
+        kept = effects.kept_name(name)
         if kept is not None:
             node["state"] = ROLLOUT_FAILED
-        if note := kept or effects.postponed_removal(node["node"]) or effects.local_value(node["node"]):
+        if note := kept or effects.kept_queueing(name) or effects.postponed_removal(name) or effects.local_value(name):
             node.update({"code": note.code, "message": note.message, "hint": note.hint, "steps": steps_json(note.advice)})
 
 
@@ -181,7 +182,7 @@ def _unknown_reason(freshness: Freshness | None, age: float | None) -> str:
 
 
 def _committed_status(apply: ApplyDetail | None, dot: Dot, digest: str, *, reachable: bool, is_held: bool) -> tuple[str, str, str]:
-    """Return the state of a member that has committed the edit, with the code and message of a failure."""
+    """Return the state of a member that has committed the edit, with the code and message of a failure or a wait."""
     if apply is None:
         return ROLLOUT_COMMITTED, "", ""
     if apply.state == ApplyState.NOT_APPLICABLE:
@@ -194,6 +195,10 @@ def _committed_status(apply: ApplyDetail | None, dot: Dot, digest: str, *, reach
         return ROLLOUT_FAILED, error.code or "failed", error.message
     if reachable and apply.state == ApplyState.TEARDOWN and apply.desired == digest and apply.errors:
         return ROLLOUT_COMMITTED, apply.errors[0].code, apply.errors[0].message
+    if reachable and apply.state == ApplyState.PENDING and apply.desired == digest:
+        # A postponed removal does not delay an apply.
+        error = next((error for error in apply.errors if error.code != PRUNE_DEFERRED), ReportedError())
+        return ROLLOUT_COMMITTED, error.code, error.message
     return ROLLOUT_COMMITTED, "", ""
 
 

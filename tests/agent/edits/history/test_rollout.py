@@ -6,15 +6,19 @@ from typing import Any
 import msgspec
 import pytest
 
+from agent.cluster.view.queries.unapplied import may_keep_more_queueing
 from agent.edits.history.log import EditHistory
 from agent.edits.history.rollout import newest_config_edit, rollout_json
+from agent.edits.trial_writes import TrialRequest
 from agent.edits.writer import ExpectedDigests
 from apply.cells.apply_outcome import APPLIED_CLOCK, ApplyError, ApplyOutcome, ApplyState, apply_cell, reported_clock
-from store.document import WWID_PREFIX
+from apply.cells.kept_queueing import KeptQueueing
+from store.document import DEFAULTS, WWID_PREFIX
 from store.errors import UsageError
-from store.health.cells import MULTIPATH_APPLY, Cell
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell
 from store.health.matrix import Freshness
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
+from store.replica.feature_level import LEVEL_KEY, TRIALS_LEVEL, level_value
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -238,3 +242,64 @@ async def test_the_newest_edit_may_be_a_removal(pair: Any) -> None:
     removal = (await node.writer.change({KEY: None}, ExpectedDigests())).edit
     await node.writer.record({f"ack/n1/{A}": {"paths": "a"}})
     assert await newest_config_edit(history(node)) == removal
+
+
+@pytest.mark.parametrize(
+    ("code", "desired", "shown"), [("map-at-risk", None, True), ("map-at-risk", "older", False), ("prune-deferred", None, False)]
+)
+async def test_a_waiting_apply_shows_its_reason(pair: Any, code: str, desired: str | None, shown: bool) -> None:
+    edit = await write(pair["n1"], "a")
+    report(pair["n1"], ApplyState.PENDING, code=code, desired=desired)
+    node = rollout_of(pair["n1"], edit)["nodes"][0]
+    assert (node["state"], node["code"], node["message"]) == ("committed", *((code, "it is not there") if shown else (None, None)))
+
+
+async def status_with(node: Any, edit: Any, **fields: Any) -> Any:
+    """Return the status of a node that has applied an edit, and whose outcome has these fields."""
+    digest = node.view.config.apply_digest
+    clock = reported_clock(node.engine.replica.registers.clock)
+    outcome = ApplyOutcome(ApplyState.IN_SYNC, digest, digest, applied_clock=clock, **fields)
+    node.runner.observe([apply_cell(outcome, 1.0), Cell(MULTIPATH_MAP, A, "healthy", (), {"alias": "db"})])
+    return rollout_json(node.engine, node.view, edit, effects=await history(node).effects_of(edit))["nodes"][0]
+
+
+KEPT = {A: KeptQueueing(A, "db", "outage", "60")}
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_noted"),
+    [
+        ({KEY: {"no-path-retry": "5"}}, True),
+        ({DEFAULTS: {"polling-interval": "1"}}, True),
+        ({KEY: {"no-path-retry": "60", "comment": "books"}}, False),
+        ({DEFAULTS: {"failback": "manual"}}, False),
+        ({KEY[:-1] + "6": {"no-path-retry": "5"}}, False),
+    ],
+)
+async def test_a_node_that_keeps_queueing_against_an_edit_has_applied_it_with_a_note(pair: Any, changes: Any, is_noted: bool) -> None:
+    node = pair["n1"]
+    await node.writer.change({KEY: {"no-path-retry": "60"}}, ExpectedDigests())
+    status = await status_with(node, (await node.writer.change(changes, ExpectedDigests())).edit, kept_queueing=KEPT)
+    assert (status["state"], status["code"]) == ("applied", "queueing-kept" if is_noted else None)
+    if is_noted:
+        assert status["message"] == KEPT[A].to_finding().message
+        assert status["steps"][-1]["role"] == "loses-data" and "n1" in status["hint"]
+
+
+async def test_the_end_of_a_trial_names_many_kept_maps_in_one_note(pair: Any) -> None:
+    node = pair["n1"]
+    await node.writer.record({LEVEL_KEY: level_value(TRIALS_LEVEL)})
+    await node.writer.change({DEFAULTS: {"no-path-retry": "5"}}, ExpectedDigests(), trial=TrialRequest(["n2"], 60))
+    kept = {f"w{n:03}": KeptQueueing(f"w{n:03}", f"vm-{n:03}", "outage", "60") for n in range(300)}
+    message = (await status_with(node, (await node.writer.end_trial(None, abort=False)).edit, kept_queueing=kept))["message"]
+    assert "vm-000" in message and "vm-001, vm-002" in message and "252" in message and len(message) < 700
+
+
+async def test_the_previous_release_reports_kept_queueing_only_as_a_note(pair: Any) -> None:
+    node = pair["n1"]
+    edit = (await node.writer.change({KEY: {"no-path-retry": "5"}}, ExpectedDigests())).edit
+    status = await status_with(node, edit, notes=(ApplyError("queueing-kept", "in its own words", wwid=A),))
+    assert status["message"] == KeptQueueing(A, "db", "conflict").to_finding().message
+    assert may_keep_more_queueing(node.view, "n1")
+    await status_with(node, edit, kept_queueing=KEPT)
+    assert not may_keep_more_queueing(node.view, "n1")
