@@ -7,11 +7,12 @@ from agent.cluster.diagnosis.cluster import all_findings
 from agent.cluster.problems.collector import Problems
 from agent.cluster.view.cluster_view import ClusterView
 from agent.cluster.view.queries.display_names import display_names
-from agent.cluster.view.queries.unapplied import apply_detail
+from agent.cluster.view.queries.unapplied import apply_detail, kept_queueing
 from agent.features.audit.report.path_groups import path_group_findings
 from agent.features.trials.coverage import Coverage, unsuitable_reason
 from agent.features.trials.verdict import Observation, ProblemKey
-from apply.cells.apply_outcome import ApplyState, ReportedError
+from apply.cells.apply_outcome import ApplyState
+from apply.cells.kept_queueing import Cause
 from apply.cells.node_maps import NodeMaps
 from store.codes import host, maps
 from store.codes.entry import Code, Severity
@@ -107,11 +108,18 @@ def _lost_paths(view: ClusterView, before: HealthSnapshot, now: HealthSnapshot) 
                 yield ProblemKey(name, maps.PATH_LOST, wwid), finding(maps.PATH_LOST, message, about=Subject.LUN, ids=[wwid], nodes=[name])
 
 
-def _unapplied(view: ClusterView, name: str) -> dict[ProblemKey, ReportedError]:
-    """Return the parts of the configuration that an apply has left out. A postponed removal is an error of a host that is in sync."""
+def _unapplied(view: ClusterView, name: str) -> dict[ProblemKey, str]:
+    """Return a message for each part of the configuration that an apply has left out. A postponed removal is an error of a host in sync."""
     apply = apply_detail(view, name)
-    reports = [report for report in (*apply.errors, *apply.notes) if report.code in NOT_IN_EFFECT]
-    return {ProblemKey(name, Code(report.code), report.wwid or report.message): report for report in reports}
+    messages = {}
+    for report in (*apply.errors, *apply.notes):
+        if report.code in NOT_IN_EFFECT and report.code != host.QUEUEING_KEPT:
+            messages[ProblemKey(name, Code(report.code), report.wwid or report.message)] = report.message
+    for wwid, kept in kept_queueing(view, name).items():
+        # A root disk keeps its queueing permanently, so a trial that waited for it could never pass.
+        if kept.cause != Cause.ROOT:
+            messages[ProblemKey(name, host.QUEUEING_KEPT, wwid)] = kept.to_finding().message
+    return messages
 
 
 def _unsettled(view: ClusterView, name: str) -> Iterator[str]:
@@ -156,10 +164,10 @@ def _obstacle(view: ClusterView, name: str, luns: Collection[str], before: Healt
     if not has_applied and not _fails_as_before(view, name, excused):
         causes = [f" ({error.code}: {error.message})" for error in apply.errors if error.code != host.PRUNE_DEFERRED]
         return "has not applied the change yet" + "".join(causes[:1])
-    for key, report in _unapplied(view, name).items():
+    for key, message in _unapplied(view, name).items():
         is_affected_map = key.code == maps.MAP_DIFFERS and key.subject in luns
         if is_affected_map or key not in before.unapplied:
-            return f"does not have the change in effect ({report.code}: {report.message})"
+            return f"does not have the change in effect ({key.code}: {message})"
     for situation, wwids in view.maps(name).groups.items():
         is_unsettled = situation.fields.state in _UNSETTLED or situation.detail.has_new_block
         if is_unsettled and (new := [wwid for wwid in wwids if (name, wwid) not in excused.unsettled]):

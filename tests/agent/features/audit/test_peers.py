@@ -17,6 +17,7 @@ from apply.cells.audit.facts import facts_cell, read_facts
 from apply.cells.audit.names import NameFacts, UsedName
 from apply.cells.audit.peers import PeerFacts
 from apply.cells.audit.proxmox import ProxmoxFacts
+from apply.cells.kept_queueing import KeptQueueing
 from apply.config.expected_nodes import ExpectedNodes
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
 from apply.syntax.reader import read_conf
@@ -267,3 +268,13 @@ def test_a_proxmox_node_without_an_agent_is_a_warning_unless_an_unnamed_agent_ma
         outcome = run_check(AGENTS, evidence, Acceptances({}))
         assert [node for item in outcome.warnings for node in item.places[0].nodes] == warned
         assert {node for places in outcome.not_checked.values() for node in places[0].nodes} == {"pve9", *others}
+
+
+@pytest.mark.parametrize(
+    ("line", "retries", "warns"), [("no_path_retry 60", "60", False), ("no_path_retry 60", "", True), ("failback immediate", "60", True)]
+)
+def test_the_retries_that_a_root_disk_keeps_are_not_compared(line, retries, warns):
+    own = settings(f"multipaths {{\n multipath {{\n wwid {A}\n {line}\n }}\n}}\n")
+    keeping = apply_cell(ApplyOutcome(ApplyState.IN_SYNC, "new", kept_queueing={A: KeptQueueing(A, "root", "root", retries, "no")}), 1.0)
+    warned = results(n1=[SOUND, settings()], n2=[SOUND, settings()], n3=[SOUND, own, keeping])
+    assert warned == ({("map-settings-differ", "n3")} if warns else set())

@@ -10,12 +10,20 @@ from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 
 
-def obstacles(lone, *, apply_state="in-sync", applied=None, map_state="healthy", paths=()):
+def obstacles(lone, *, apply_state="in-sync", applied=None, map_state="healthy", paths=(), **apply):
     """Return the obstacles of a canary with this report. By default, it has applied the current configuration."""
     digest = lone.call(lambda: lone.node.view.config.apply_digest)
     lone.observe(
         Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"}, {}, 0.0),
-        Cell(MULTIPATH_APPLY, APPLY_ID, "healthy", (), {"state": apply_state, "desired": digest, "applied": applied or digest}, {}, 0.0),
+        Cell(
+            MULTIPATH_APPLY,
+            APPLY_ID,
+            "healthy",
+            (),
+            {"state": apply_state, "desired": digest, "applied": applied or digest, **apply},
+            {},
+            0.0,
+        ),
         Cell(MULTIPATH_MAP, WWID, map_state, (), {"path_list": list(paths)}, {}, 0.0),
     )
     return lone.call(lambda: observe(lone.node.problems, Coverage(lone.node.view, ["n1"], {}, {}), UNKNOWN_HEALTH).obstacles)
@@ -48,3 +56,10 @@ def test_a_canary_with_a_blocked_path_does_not_pass(lone):
 def test_a_problem_counts_against_a_trial_unless_a_trait_excuses_it(lone, code, counts):
     lone.observe(Cell(MULTIPATH_MAP, WWID, "degraded", (code,), {}, {}, 0.0))
     assert [key.code for key in lone.call(lambda: health_snapshot(lone.node.problems)).problems] == ([code] if counts else [])
+
+
+@pytest.mark.parametrize(("cause", "blocks"), [("root", False), ("outage", True)])
+def test_only_a_root_disk_may_keep_its_queueing_against_a_trial(lone, cause, blocks):
+    kept = [{"wwid": WWID, "name": "db", "cause": cause, "retries": "60"}]
+    notes = [{"code": "queueing-kept", "message": "the map db keeps its queueing", "wwid": WWID}]
+    assert ["the map db keeps" in obstacle for obstacle in obstacles(lone, kept_queueing=kept, notes=notes)] == [True] * blocks

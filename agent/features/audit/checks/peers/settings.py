@@ -1,8 +1,9 @@
 """The comparison of the settings that are in effect for a LUN on its nodes."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
+from agent.cluster.view.queries.unapplied import kept_queueing
 from agent.features.audit.checks.peers.compare import count_examined, has_map, outliers, shared_by_config, unchecked_maps, values_by_node
 from agent.features.audit.model import steps
 from agent.features.audit.model.check import NotChecked, Result, Warn, stating
@@ -11,6 +12,8 @@ from agent.host.readers.subjects import REREADING
 from apply.cells.apply_outcome import APPLY_ID, ApplyDetail, ApplyState
 from apply.cells.audit.peers import QUEUEING_DISABLED, MapSettings, PeerFacts
 from apply.cells.node_maps import NodeMaps
+from apply.syntax.queueing import RETRIES
+from store.grouping import group_by
 from store.health.cells import MULTIPATH_APPLY
 
 _NOT_SET = "not set"
@@ -45,8 +48,11 @@ def different_settings(evidence: AuditEvidence) -> Iterator[Result]:
         if disabled and (affected := [wwid for wwid, position in columns[node].items() if position in disabled]):
             yield Warn(node, "queueing is configured, but was disabled at run time", _RESTORE_QUEUEING, affected)
     compared: dict[str, set[str]] = defaultdict(set)
+    keeping = _nodes_keeping_retries(evidence, columns)
     for entries, luns in shared_by_config(evidence, columns):
-        yield from _differences(_comparable({node: facts[node].settings[position] for node, position in entries.items()}), luns)
+        settings = {node: facts[node].settings[position] for node, position in entries.items()}
+        for excused, wwids in group_by(luns, lambda wwid: keeping.get(wwid, ())).items():
+            yield from _differences(_comparable(settings, excused), wwids)
         for node in entries:
             compared[node].update(luns)
     yield from count_examined(evidence, compared)
@@ -58,9 +64,22 @@ def _is_applying(evidence: AuditEvidence, node: str) -> bool:
     return cell is not None and not cell.reasons and cell.read(ApplyDetail).state == ApplyState.PENDING
 
 
-def _comparable(entries: Mapping[str, MapSettings]) -> dict[str, dict[str, str]]:
-    """Return the values of each node, including those that are not set."""
-    return {node: {**entry.values, **dict.fromkeys(entry.unset or (), _NOT_SET)} for node, entry in entries.items()}
+def _nodes_keeping_retries(evidence: AuditEvidence, nodes: Iterable[str]) -> dict[str, tuple[str, ...]]:
+    """Return the nodes on which each map keeps its `no_path_retry` on purpose, such as a root disk, by WWID."""
+    keeping: dict[str, tuple[str, ...]] = {}
+    for node in nodes:
+        for wwid, kept in kept_queueing(evidence.cells, node).items():
+            if kept.retries:
+                keeping[wwid] = (*keeping.get(wwid, ()), node)
+    return keeping
+
+
+def _comparable(entries: Mapping[str, MapSettings], keeping: Collection[str]) -> dict[str, dict[str, str]]:
+    """Return the values of each node, including those that are not set. The `keeping` nodes get no `no_path_retry`."""
+    values = {node: {**entry.values, **dict.fromkeys(entry.unset or (), _NOT_SET)} for node, entry in entries.items()}
+    for node in values.keys() & keeping:
+        values[node].pop(RETRIES, None)
+    return values
 
 
 def _differences(settings: Mapping[str, Mapping[str, str]], luns: list[str]) -> Iterator[Warn]:
