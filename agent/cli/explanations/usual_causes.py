@@ -138,10 +138,11 @@ USUAL_CAUSES: Mapping[str, str] = {
     "local-file-broken": "The file has a syntax error, such as a missing brace, or a misspelled keyword. The message shows the line.",
     "alias-conflict": "Another map or device-mapper device uses the name. The map of a removed LUN keeps its name while it is in use.",
     "key-registered": "`reservation-key` was changed or removed while this node has a persistent reservation key registered on the LUN.",
-    "waiting-io": "An unmanaged map has no usable path and is queueing I/O, which a `reconfigure` would fail.",
+    "waiting-io": "A map in use is queueing I/O, and the kernel has removed all its path devices after a long outage.",
     "map-at-risk": (
         "A LUN was resized on the array, and only some paths were rescanned or the new size is smaller. "
-        "Or a LUN in use was unmapped, on all array ports or on some. This includes unmanaged maps."
+        "Or a LUN in use was unmapped, on all array ports or on some, even an unmanaged one. "
+        "Or a blacklist rule was added to the host's own files, and matches a path of a map in use."
     ),
     "map-harmed": (
         "`multipathd reconfigure` rebuilds all maps of the host. It can damage a map whose LUN is being resized, as in a forced apply."

@@ -185,7 +185,7 @@ def _lint_section(key: str, own: Mapping[str, str], defaults: Mapping[str, str])
 
 def _check_queueing(key: str, retry: str | None, features: str | None, inherited: str | None = None) -> Iterator[Finding]:
     """Warn about unbounded queueing. `queue_if_no_path` has no effect if no-path-retry is set here or inherited from `defaults`."""
-    hint = "Set no-path-retry to a number of checks to limit the wait"
+    hint = "Once any outage is over, set no-path-retry to a number of checks to limit the wait"
     if retry == "queue":
         message = "with no-path-retry queue, I/O and the processes that wait for it hang indefinitely while no path is usable"
         yield _warning("queueing", key, message, "no-path-retry", hint)

@@ -43,15 +43,30 @@ DETAILS: Mapping[str, str] = {
         "makes multipathd activate failed paths without checking them, even if `recheck-wwid` is on. Pathmesh therefore first asks each "
         "failed path for its WWID, and each path of a map that is to be created. The apply waits if another disk answers, or if the "
         'array answers "LUN not supported" for a map in use. A path that does not answer does not delay it. If a forced apply disables '
-        "the queueing of a map, Pathmesh restores it with another reconfigure once the paths have the same size."
+        "the queueing of a map, Pathmesh restores it with another reconfigure once the paths have the same size. The apply also waits if a "
+        "line that multipathd has not read yet, such as a blacklist rule, would take a path from a map in use. The message names the "
+        "file and the line. It waits too if a line of the allow-list would create a map beside another node's thin pool, unless this "
+        "host's boot needs the LUN. In these two cases, an apply goes on only if each map in use keeps a working path, and if it is "
+        "`pathmesh apply --now --allow-removals`, lets a map without paths queue longer, or creates a map that fstab or a guest needs."
+    ),
+    "queueing-kept": (
+        "A map in use that queues I/O without a working path keeps its queueing time until a path has worked for a minute. A map in use "
+        "also keeps it while a conflict decides the value, and on a node whose configuration may be incomplete. The map below the root "
+        "file system always keeps the time that the host's own files give it, unless you set the shorter value on that LUN itself. "
+        "`flush-on-last-del` stays off in the same cases. This holds for unmanaged maps too. The rest of the change applies, and a longer "
+        "time takes effect immediately. The kept values are in zz-pathmesh-queueing.conf. A write predicts these maps from the nodes' "
+        "last reports, and counts the removal of a value as shorter. `pathmesh config rollout` shows what each node has decided."
     ),
     "waiting-io": (
-        "This concerns the maps that Pathmesh's files do not list. If a change removes `no-path-retry` from a configured LUN that has no "
-        "usable path, that LUN instead keeps the old value until a path returns."
+        "Usually the apply goes on, and the map keeps its queueing (`queueing-kept`). The apply waits only if that cannot protect the "
+        "map. That is so if a map in use has no path device left, because multipathd would then ignore its section, or if a file that "
+        "is read after zz-pathmesh-queueing.conf shortens its time. If the paths fail during an apply, the next attempt keeps the value."
     ),
     "foreign-map-affected": (
         "While a map is mounted, Pathmesh also sends no reconfigure if its alias has changed in the host's own files. The code appears "
-        "too while a running unit is bound to a path device of a new LUN, because the map would stop that unit."
+        "too while a running unit is bound to a path device of a new LUN, because the map would stop that unit. It also appears if a "
+        "line that multipathd has not read yet, such as a blacklist rule, would take all paths from a map in use or a configured LUN. "
+        "The message then names the file and the line."
     ),
     "wwid-create-failed": (
         "The next change creates the map too. While a program has a path device open, the LUN stays out of the allow-list, and the "
