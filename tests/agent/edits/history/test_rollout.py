@@ -1,5 +1,6 @@
 """The rollout status of an edit, which is derived from the members' reports and is unknown for unreachable members."""
 
+import asyncio
 import re
 from typing import Any
 
@@ -303,3 +304,14 @@ async def test_the_previous_release_reports_kept_queueing_only_as_a_note(pair: A
     assert may_keep_more_queueing(node.view, "n1")
     await status_with(node, edit, kept_queueing=KEPT)
     assert not may_keep_more_queueing(node.view, "n1")
+
+
+@pytest.mark.parametrize("take", [1, 2])
+async def test_a_resolution_names_the_kept_map_also_if_it_takes_the_version_in_effect(pair: Any, take: int) -> None:
+    writes = (pair[name].writer.change({KEY: {"no-path-retry": name[1]}}, ExpectedDigests()) for name in ("n1", "n2"))
+    await asyncio.gather(*writes)
+    await pair.converged()
+    node = pair["n1"]
+    dots = [str(sibling.dot) for sibling in node.engine.replica.registers.siblings(KEY)]
+    resolved = await node.writer.resolve(KEY, dots, take=take, value=None, reason="")
+    assert (await status_with(node, resolved.edit, kept_queueing=KEPT))["code"] == "queueing-kept"

@@ -58,7 +58,7 @@ def keeping(cause, retries="60"):
 
 
 def audited(value, origin):
-    array = ArraySettings(settings=[Setting("no_path_retry", value, origin)])
+    array = ArraySettings(settings=[Setting("no_path_retry", value, origin), Setting("failback", "manual", origin)])
     return facts_cell(FailoverFacts.SUBJECT, FailoverFacts([FailoverGroup(array=array, luns=[A])]))
 
 
@@ -136,6 +136,7 @@ async def test_a_shorter_time_is_noted_for_a_map_in_an_outage(memory_cluster, be
         (retry(60), retry("fail", OTHER), []),
         (retry(60), retry("fail", DEFAULTS), []),
         (retry(60), retry(61), []),
+        ({}, device("no_path_retry 5"), [outcome(local_values=(LocalValue("/etc/multipath.conf", "no_path_retry", "60", (B,)),))]),
         ({**retry(60), **interval(2)}, {**retry("queue"), DEFAULTS: None}, []),
         ({}, retry("fail", DEFAULTS), []),
         ({}, device("no_path_retry fail", "OTHER"), []),
@@ -169,7 +170,8 @@ async def test_flushing_is_noted(memory_cluster):
         (300, {}, device("flush_on_last_del yes"), ("", "no")),
         (300, device("no_path_retry 500"), device("no_path_retry 60"), None),
         (300, {**device("no_path_retry 500"), **interval(2)}, {OVERRIDES: None, DEFAULTS: None}, None),
-        (300, {DB: {}}, {DB: {"no-path-retry": "fail", "flush-on-last-del": "yes"}}, None),
+        (300, {DB: {}}, retry("fail"), None),
+        (300, {DB: {}}, {DB: {"flush-on-last-del": "yes"}}, None),
         (300, device("no_path_retry fail"), retry(5, OTHER), None),
         (0, {}, device("no_path_retry fail"), None),
     ],
