@@ -286,7 +286,7 @@ def _check_queueing(statement: Statement, *, retries: bool) -> Iterator[Finding]
             "overrides-queueing",
             statement,
             message,
-            "Set no_path_retry to a number of checks to limit the wait",
+            "Once any outage is over, set no_path_retry to a number of checks to limit the wait",
             Severity.WARNING,
             value=True,
         )

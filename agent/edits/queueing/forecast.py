@@ -14,8 +14,8 @@ from apply.cells.kept_queueing import Cause, KeptQueueing, queueing_notes
 from apply.cells.multipath_map import BLOCKED
 from apply.cells.situations import MapCell, Situation
 from apply.health.classify import SERVING
-from apply.reconcile.harms.comparison import QueueingHarm
-from apply.syntax.queueing import FLUSH, RETRIES, Queueing, is_shorter, queueing_of, retries_lasting, retry_count
+from apply.reconcile.harms.comparison import QueueingHarm, root_harm, stronger_harm
+from apply.syntax.queueing import RETRIES, Queueing, queueing_of, retries_lasting, retry_count
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.document import TASK_PREFIXES, TRIAL_KEY, Changes, Document
@@ -82,9 +82,8 @@ def _kept_on(view: ClusterView, node: str, after: Document, level: int, *, is_re
         host = host_values(cell.id, apply.local_values or (), audited.get(cell.id, ()))
         harm = _outage_harm(cell, host, old, new, kept.get(cell.id)) if cell.id in in_outage else None
         of_root = _root_harm(cell, host, old, new, roots[cell.id]) if cell.id in roots else None
-        # The root disk's harm lasts, so it is the one to report unless the outage keeps more.
-        if of_root is not None and (harm is None or not is_shorter(of_root.least, harm.least)):
-            harm = of_root
+        if of_root is not None:
+            harm = stronger_harm(of_root, harm)
         if harm is not None:
             retries = retries_lasting(harm.least, harm.after.interval) if harm.shortens and harm.least.is_known else ""
             yield KeptQueueing(cell.id, cell.inventory.map_name or cell.id, harm.cause.value, retries, "no" if harm.flushes else "")
@@ -131,11 +130,8 @@ def _root_harm(cell: MapCell, host: HostValues, old: ConfiguredQueueing, new: Co
     after = queueing_of(new.settings(cell, host))
     if after == queueing_of(old.settings(cell, host)):
         return None
-    chosen = new.own_options(cell.id)
-    if RETRIES in chosen and retry_count(chosen[RETRIES]) == after.retries:
-        least = after._replace(flushes=least.flushes)
-    return _if_harmful(QueueingHarm(Cause.ROOT, least._replace(flushes=least.flushes or FLUSH in chosen), after))
+    return _if_harmful(root_harm(least, after, new.own_options(cell.id)))
 
 
 def _if_harmful(harm: QueueingHarm) -> QueueingHarm | None:
-    return harm if harm.shortens or harm.flushes else None
+    return harm if harm.is_real else None

@@ -48,6 +48,11 @@ class QueueingHarm(NamedTuple):
         """Whether the deletion of the last path would newly end the queueing."""
         return self.after.flushes and not self.least.flushes and self.least.seconds > 0
 
+    @property
+    def is_real(self) -> bool:
+        """Whether the map is worse off in either way."""
+        return self.shortens or self.flushes
+
 
 class Comparison(NamedTuple):
     """The maps of the snapshot `live`, and their forecast. All mappings are by WWID."""
@@ -73,13 +78,13 @@ def queueing_harms(
     live = comparison.live
     changed = (wwid for wwid in wwids if comparison.after[wwid].queueing != comparison.before[wwid])
     possible = {wwid: QueueingHarm(Cause.OUTAGE, comparison.before[wwid], comparison.after[wwid].queueing) for wwid in changed}
-    worse = {wwid: harm for wwid, harm in possible.items() if harm.shortens or harm.flushes}
+    worse = {wwid: harm for wwid, harm in possible.items() if harm.is_real}
     causes = yield from protection_causes(plan, live, worse)
     users = yield from probes.MAP_USERS({wwid: live.names[wwid] for wwid in causes if wwid not in used})
     harms = {wwid: worse[wwid]._replace(cause=cause) for wwid, cause in causes.items() if wwid in used or wwid in users}
     for wwid, of_root in comparison.root_harms.items():
         if wwid in wwids:
-            harms[wwid] = _stronger(of_root, harms.get(wwid))
+            harms[wwid] = stronger_harm(of_root, harms.get(wwid))
     return harms
 
 
@@ -129,16 +134,20 @@ def _root_harms(plan: Plan, live: DaemonSnapshot, texts: Mapping[str, str], befo
             continue
         if not least.is_known and is_shorter(least._replace(is_known=True), before[wwid]):
             least = before[wwid]._replace(flushes=least.flushes)
-        chosen = plan.target.choices.own_options(wwid)
-        if RETRIES in chosen and after.is_known and retry_count(chosen[RETRIES]) == after.retries:
-            least = after._replace(flushes=least.flushes)
-        harm = QueueingHarm(Cause.ROOT, least._replace(is_known=True, flushes=least.flushes or FLUSH in chosen), after)
-        if harm.shortens or harm.flushes:
+        harm = root_harm(least._replace(is_known=True), after, plan.target.choices.own_options(wwid))
+        if harm.is_real:
             harms[wwid] = harm
     return harms
 
 
-def _stronger(of_root: QueueingHarm, other: QueueingHarm | None) -> QueueingHarm:
+def root_harm(own: Queueing, after: Queueing, chosen: Mapping[str, str]) -> QueueingHarm:
+    """Return the possible harm to a root disk that the host's files give its `own` queueing. The LUN's `chosen` options do none."""
+    is_time_chosen = RETRIES in chosen and after.is_known and retry_count(chosen[RETRIES]) == after.retries
+    least = (after if is_time_chosen else own)._replace(flushes=own.flushes or FLUSH in chosen)
+    return QueueingHarm(Cause.ROOT, least, after)
+
+
+def stronger_harm(of_root: QueueingHarm, other: QueueingHarm | None) -> QueueingHarm:
     """Return one harm that prevents both. It is that of the root file system, which lasts, unless the other one keeps more."""
     if other is None:
         return of_root
