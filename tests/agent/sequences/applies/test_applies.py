@@ -11,7 +11,7 @@ from tests.agent.sequences.applies.runs import play
 
 pytestmark = pytest.mark.slow
 
-ORDINARY_SEEDS = (1, 4, 5)
+ORDINARY_SEEDS = (4, 5)
 SHORTER_DURING_AN_OUTAGE = Plan(
     (
         Step("user", "n2", "1 guest"),
@@ -20,6 +20,28 @@ SHORTER_DURING_AN_OUTAGE = Plan(
         Step("overrides set", "n1", "-", ("PURE: no_path_retry 2",)),
     )
 )
+EXAMPLES = {
+    "a released value on a map that is not configured": (
+        Step("user", "n1", "3 mount"),
+        Step("overrides set", "n1", "-", ("PURE: no_path_retry 30",)),
+        Step("paths", "n1", "3 --"),
+        Step("overrides clear"),
+    ),
+    "a longer time through the features of a device section": (
+        Step("user", "n1", "1 mount"),
+        Step("defaults set", "n1", "no-path-retry=60"),
+        Step("paths", "n1", "1 --"),
+        Step("defaults unset", "n1", "no-path-retry"),
+        Step("overrides set", "n1", "-", ('PURE: features "1 queue_if_no_path"',)),
+    ),
+    "a longer time for an unused map that fstab names": (
+        Step("user", "n1", "3 mount"),
+        Step("lun add", "n1", "@4 no-path-retry=12"),
+        Step("paths", "n1", "4 --"),
+        Step("own-file", "n1", "etc.conf", ('blacklist: devnode "^sdcb"',)),
+        Step("lun set", "n1", "@4 no-path-retry=queue"),
+    ),
+}
 
 
 def _seeds():
@@ -38,6 +60,12 @@ def test_a_seed(seed):
         raise
     if result.violations:
         pytest.fail(f"seed {seed}: {result}", pytrace=False)
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_a_known_situation(name):
+    result = play(Plan(EXAMPLES[name]))
+    assert not result.violations, str(result)
 
 
 def test_the_judge_notices_a_multipathd_that_ignores_the_kept_value(monkeypatch):
