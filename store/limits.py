@@ -48,7 +48,7 @@ LIMITS: dict[str, Limit] = {
     "maps_noted": Limit(4096, "maps", "a map's state before an apply is recorded until it is restored", "further maps are not repaired"),
     "rejected_checkers": Limit(64, "checkers", "path checkers that a node does not try again for an array", "the oldest are forgotten"),
     "built_in_values": Limit(
-        192, "values", "multipathd's built-in values for queueing that a node remembers", "the oldest count as unknown"
+        256, "values", "multipathd's built-in values for queueing that a node remembers", "the oldest count as unknown"
     ),
     "portals_noted": Limit(
         4096, "portals", "portals that a node records as allowed for login", "portals that no storage logs in to are dropped"

@@ -16,6 +16,8 @@ from store.limits import limit
 
 KEYWORDS = (RETRIES, "features", FLUSH)
 """The keywords of a `device` entry that decide the queueing."""
+WHOLE_ENTRY = "vendor"
+"""Every entry has this keyword, so its value is built in if the entry is."""
 BuiltIn = Mapping[tuple[DeviceKey, str], str]
 """The built-in values by entry and keyword. An empty one means that the entry has none."""
 
@@ -30,7 +32,7 @@ def learned(known: Iterable[BuiltInValue], before: DaemonSnapshot, loaded: State
     values = {item[:4]: item for item in known}
     for key, entry in device_entries(loaded).items():
         was_listed = any(key.matches(*model) for model in before.arrays)
-        for keyword in KEYWORDS:
+        for keyword in (*KEYWORDS, WHOLE_ENTRY):
             is_hidden = (key, keyword) in written
             if not is_hidden or (was_listed and keyword not in former.get(key, {})):
                 values.pop((*key, keyword), None)  # the newest are last

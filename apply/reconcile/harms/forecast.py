@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 from apply.health.classify import SERVING, has_path
 from apply.multipathd.topology import DaemonSnapshot, Map
-from apply.reconcile.harms.built_in import KEYWORDS, BuiltIn
+from apply.reconcile.harms.built_in import KEYWORDS, WHOLE_ENTRY, BuiltIn
 from apply.reconcile.harms.next_paths import NextPaths, PathLoss, Properties
 from apply.reconcile.names.prediction import NextMaps
-from apply.syntax.effective_value import device_entries, effective_lun_settings, printed_values
+from apply.syntax.effective_value import DeviceKey, device_entries, effective_lun_settings, printed_values
 from apply.syntax.queueing import FLUSH, QUEUE_FEATURE, RETRIES, Queueing, queueing_of, retry_count
 from apply.syntax.reader import Statement
 from store.grouping import group_by
@@ -98,7 +98,7 @@ def _shared_settings(loaded: Statement, files: Statement, built_in: BuiltIn, mod
 
 def _next_entries(loaded: Statement, files: Statement, built_in: BuiltIn, model: _Model) -> list[dict[str, str | None]]:
     """Return the array's `device` entries by rising precedence. A value is None if it may be built in or may have left a file."""
-    entries: dict[object, dict[str, str | None]] = {}
+    entries: dict[DeviceKey, dict[str, str | None]] = {}
     for key, values in device_entries(loaded).items():
         if key.matches(*model):
             shown = {keyword: built_in.get((key, keyword)) for keyword in KEYWORDS if keyword in values}
@@ -106,9 +106,12 @@ def _next_entries(loaded: Statement, files: Statement, built_in: BuiltIn, model:
     for key, values in device_entries(files).items():
         if key.matches(*model):
             entry = entries.pop(key, {}) | values
-            has_weaker_count = any(RETRIES in weaker for weaker in (files.merged("defaults"), *entries.values()))
-            if QUEUE_FEATURE in values.get("features", "") and RETRIES not in entry and has_weaker_count:
-                entry[RETRIES] = None  # the feature replaces that count only if multipathd merges the entry with another one
+            if QUEUE_FEATURE in values.get("features", "") and RETRIES not in entry:
+                # multipathd turns the feature into the option only if it merges the entry with another one.
+                if built_in.get((key, WHOLE_ENTRY)):
+                    entry[RETRIES] = "queue"
+                elif RETRIES in files.merged("defaults") or any(RETRIES in weaker for weaker in entries.values()):
+                    entry[RETRIES] = None
             entries[key] = entry
     return list(entries.values())
 

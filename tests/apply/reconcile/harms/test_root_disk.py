@@ -80,6 +80,18 @@ async def test_an_emptied_configuration_leaves_no_file(host):
     assert ([*host.files()], await host.seconds(B)) == ([], 300)
 
 
+async def test_a_feature_that_queues_longer_applies(stopped_host):
+    host = stopped_host
+    host.model = ("PURE", "FlashArray")
+    host.mounts[B] = "/"
+    host.visible()
+    host.paths.main_conf.write_text(block("defaults", "no_path_retry 60"))
+    async with host.running():
+        await host.apply(config())
+        await host.apply(config(overrides=device('features "1 queue_if_no_path"', vendor="PURE", product="FlashArray")))
+        assert (await host.seconds(B), host.keeps) == ("queue", False)
+
+
 @pytest.mark.parametrize("was_seen", [True, False])
 async def test_a_built_in_value_counts_even_while_a_section_hides_it(stopped_host, was_seen):
     host = stopped_host
