@@ -20,7 +20,8 @@ SOCKET = "/run/pathmesh/pathmesh.sock"
 LOG = "/var/log/pathmesh.log"
 SETTINGS = "/etc/pathmesh/pathmesh.toml"
 CONF_DIR = "/etc/multipath/conf.d"
-DROP_INS = ("90-pathmesh.conf", "95-pathmesh-overrides.conf", "00-pathmesh-names.conf")
+QUEUEING_DROP_IN = "zz-pathmesh-queueing.conf"
+DROP_INS = ("90-pathmesh.conf", "95-pathmesh-overrides.conf", "00-pathmesh-names.conf", QUEUEING_DROP_IN)
 WWIDS = "/etc/multipath/wwids"
 QUICK = ("polling-interval=1", "max-polling-interval=2", "learn-window=0")
 """Options that make multipathd check paths every second or two, and add new paths to the baseline immediately."""

@@ -66,7 +66,10 @@ def test_map_properties_lost_through_an_edit_are_restored(guests: Callable[..., 
 
 @pytest.mark.parametrize("release", ["trixie"])
 def test_queued_io_stays_queued(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
-    """0.11.1 rebuilds the table of a map without paths, using the queueing that is configured at that time."""
+    """0.11.1 rebuilds the table of a map without paths, using the queueing that is configured at that time.
+
+    The release of the kept value takes a minute, so `test_changes_in_an_outage.py` checks it.
+    """
     with guests("n1") as nodes:
         (n1,) = nodes
         n1.san.up(1)
@@ -81,16 +84,22 @@ def test_queued_io_stays_queued(guests: Callable[..., AbstractContextManager[lis
             n1.san.offline(device)
         wait_cells(nodes, MANAGED, "failed")
         writer = n1.guest.start(["dd", "if=/dev/zero", "of=/dev/mapper/data", "bs=4096", "count=1", "oflag=direct"], "/var/log/dd.log")
-        n1.run("lun", "unset", "data", "no-path-retry")
-        n1.run("defaults", "set", "max-fds=4096")
-        wait_in_sync(nodes)
-        wait_for("the cell reports it", lambda: {"io-hangs", "map-differs"} <= {*n1.lun(MANAGED)["nodes"]["n1"]["flags"]}, 30)
-        assert features(n1, "data") == "1 queue_if_no_path"
+        for words in (
+            ("lun", "unset", "data", "no-path-retry"),
+            ("defaults", "set", "no-path-retry=1", "max-fds=4096"),
+            ("lun", "set", "data", "no-path-retry=fail"),
+        ):
+            n1.run(*words)
+            wait_in_sync(nodes)
+            assert n1.guest.run('multipathd show map data raw format "%Q"').out.strip() == "on", words
+            assert features(n1, "data") == "1 queue_if_no_path", words
+        wait_for("the cell reports it", lambda: "io-hangs" in n1.lun(MANAGED)["nodes"]["n1"]["flags"], 30)
+        assert "queueing-kept" in {note["code"] for note in n1.apply()["notes"]}
         assert n1.guest.exists(f"/proc/{writer}"), n1.guest.read("/var/log/dd.log")
         for device in devices:
             n1.san.online(device)
         wait_for("the write came through", lambda: "1+0 records out" in n1.guest.read("/var/log/dd.log"), 60)
-        wait_for("from here on it fails without a path", lambda: features(n1, "data") == "0", 90)
+        assert features(n1, "data") == "1 queue_if_no_path", "the paths may fail again"
         wait_for("the array's handler is back", lambda: n1.guest.run(handler).out.strip() == "1 alua", 90)
 
 
