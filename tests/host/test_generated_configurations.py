@@ -13,9 +13,10 @@ import pytest
 from scripts.hostlab.image import RELEASES
 from tests.host.configurations.bench import APPLIED, FAILED, REFUSED, Bench
 from tests.host.configurations.judge import judge
+from tests.host.queueing.forecasts import Forecasts
 from tests.support.configurations.generator import generate
 from tests.support.configurations.keywords import NEW, OLD
-from tests.support.configurations.model import NIGHTLY_SEEDS
+from tests.support.configurations.model import ARRAY_DISKS, NIGHTLY_SEEDS
 
 SEEDS = "PATHMESH_CONFIGURATION_SEEDS"
 TOOLS = {"bookworm": OLD, "trixie": NEW}
@@ -23,6 +24,8 @@ SAMPLE = (1, 2, 5, 8, 15, 21, 22, 23, 25, 26)
 """Seeds with few writes, among them a refusal, a rollback, friendly names, and a host whose checker the disks reject."""
 PLAIN_SEED = 1
 """A seed of the sample whose writes are all applied."""
+FORECAST_SEED, FORECASTS = 2, 5
+"""The sample of `test_forecasts.py`, which shares this boot."""
 
 
 def selected_seeds():
@@ -59,6 +62,8 @@ def run_seeds(node, release, seeds):
 def test_a_sample_passes_and_the_judge_notices_each_falsified_result(guests, release):
     with guests("n1") as [node]:
         records = run_seeds(node, release, SAMPLE)
+        node.stop_agent("KILL")
+        Forecasts(node, ARRAY_DISKS).compare(FORECAST_SEED, FORECASTS)
 
     for kind, falsify in FALSIFICATIONS:
         record = copy.deepcopy(records[PLAIN_SEED])

@@ -134,13 +134,18 @@ def after_write(stored, name, configuration):
     return replace(stored, defaults=wanted.defaults, luns=wanted.luns)
 
 
+def mask_idle_rules(guest):
+    """Spare a guest with empty disks udev's searches for partitions and volumes."""
+    masks = " ".join(f"/etc/udev/rules.d/{name}.rules" for name in _IDLE_RULES)
+    guest.run(f"touch {masks} && udevadm control --reload")
+
+
 class Bench:
     def __init__(self, node):
         self._node = node
         self._guest = node.guest
         self._guest.start(["python3", "/lab/guest/forking_agent.py", _FORK_SOCKET, str(patient(1))], "/var/log/pathmesh.log")
-        masks = " ".join(f"/etc/udev/rules.d/{name}.rules" for name in _IDLE_RULES)
-        self._guest.run(f"touch {masks} && udevadm control --reload")
+        mask_idle_rules(self._guest)
         self._attach_disks()
         self._devices = {disk.wwid: [path.device for path in node.san.paths(disk.wwid)] for disk in DISKS}
         self._request_kb = int(self._guest.read("/sys/block/sda/queue/max_sectors_kb"))
