@@ -33,6 +33,8 @@ class MapState:
     seconds: float = math.inf
     is_current: bool = True
     """Whether the last `reconfigure` has given the map its options. It skips a map without path devices, or with a refused table."""
+    has_section: bool = True
+    """Whether multipathd still knows the map's own section. It forgets that of a map without path devices in a `reconfigure`."""
     is_root: bool = False
     is_needed: bool = False
     """Whether fstab or a guest names the LUN."""
@@ -97,6 +99,8 @@ class HostJudge:
         shortens = f"shortens the queueing from {before.seconds} s to {after.seconds if after.queues else 0} s"
         if before.has_queued_io and (is_shorter or not after.queues):
             yield "queued-io", f"{shortens} without a working path"
+        elif before.has_queued_io and before.has_section and not after.has_section and not _may_go_on(change):
+            yield "queued-io", "makes multipathd forget the section of a map that holds I/O"
         elif lun in self.kept and is_shorter and before.working and before.worked_for < RELEASE_SECONDS:
             yield "too-early", f"{shortens} after a path has worked for {before.worked_for:.0f} s"
         if change.command != "reconfigure" or not after.is_current:
@@ -131,8 +135,12 @@ def _paths(change: Change, before: MapState) -> Iterator[tuple[str, str]]:
         return
     if lost == before.working:
         yield "paths", f"takes the last working paths: {', '.join(sorted(lost))}"
-    elif not (change.has_consent or change.is_rollback or _is_urgent(change)):
+    elif not _may_go_on(change):
         yield "paths", f"takes the working path {', '.join(sorted(lost))}"
+
+
+def _may_go_on(change: Change) -> bool:
+    return change.has_consent or change.is_rollback or _is_urgent(change)
 
 
 def _is_urgent(change: Change) -> bool:

@@ -74,7 +74,7 @@ class HostTruth:
         result = execute()
         if command == "reconfigure":
             self._read_files = self.own_files()
-            self._skipped = {lun for lun, mpath in daemon.maps.items() if mpath.options is options.get(lun)}
+            self._skipped = {lun for lun, mpath in daemon.maps.items() if mpath.rejected or mpath.options is options.get(lun)}
         is_rollback = command == "reconfigure" and was_broken and not self._is_broken(daemon.config)
         after = self._expecting(self._states(), self._read_files, is_rollback=is_rollback)
         times = ", ".join(f"{lun} {_summary(before.get(lun))} -> {_summary(state)}" for lun, state in after.items())
@@ -121,7 +121,7 @@ class HostTruth:
                 continue
             # Without `no_path_retry`, multipathd leaves the kernel's flag as it was, also if Pathmesh has kept nothing.
             has_old_flag = mpath.options.no_path_retry == "undef" and lun.wwid not in self._kept_last
-            if has_old_flag or not state.is_current:
+            if state.has_section and (has_old_flag or not state.is_current):
                 states[_name(lun.wwid)] = replace(state, seconds=configured_seconds(daemon.config, lun))
             if state.is_root:
                 rounded = state.of_host + daemon.config.polling_interval - 1
@@ -144,6 +144,7 @@ class HostTruth:
             queues=mpath.queueing,
             seconds=expected.seconds_of(retry, daemon.config.polling_interval),
             is_current=lun.wwid not in self._skipped,
+            has_section=not mpath.rejected,
             is_root=lun.users is not None and lun.users.mount == "/",
             is_needed=is_for_boot or (lun.users is not None and bool(lun.users.guests)),
             is_given_up=lun.wwid in self.dead or lun.wwid in self.disabled,
