@@ -30,6 +30,7 @@ from apply.host.nvme_identify import ask_controller
 from apply.host.run_command import HostProgramRunner, ProgramRunner
 from apply.host.scsi.kernel import KernelScsiDevices
 from apply.host.scsi.simulated import SimulatedScsiDevices
+from apply.host.stalled_devices import stalled_devices
 from apply.host.sysfs import Sysfs
 from apply.host.udev import NoUdev, Udev, UdevNotifier
 from apply.multipathd.client import MultipathdClient
@@ -132,6 +133,7 @@ class HostAccess:
             attached=guarded.attached_wwids,
             arriving=arriving,
             blocked=self._blocked_devices,
+            stalled=partial(stalled_devices, self.io_counters()),
             udev_properties=CachedIdentities(self.sysfs).udev_properties,
             guest_disks=read_guests,
             udev=self._udev(self.programs),

@@ -240,7 +240,7 @@ class ApplyLoop:
                 wait = await self._apply_once()
             if self._state.outcome is not None and self._state.outcome.kept and self._reconciler.has_free_maps:
                 wait = min(wait, FREE_MAP_RECHECK_SECONDS)
-            wait = min(wait, self._reconciler.seconds_until_release)
+            wait = min(wait, self._reconciler.seconds_until_queueing_check)
 
     async def _debounce(self) -> None:
         """Report the apply as pending while waiting for further edits.

@@ -56,7 +56,7 @@ class KeptQueueing(Detail, frozen=True, omit_defaults=True):
             case Cause.OUTAGE:
                 command = shell_command("multipathd", "disablequeueing", "map", self.name)
                 return Advice.of(
-                    "Restore a path. The configured value then applies automatically",
+                    "If no path works, restore one. The configured value applies automatically a minute later",
                     Step(f"To fail the queued I/O instead, which loses its data, run `{command}` <place:on that node>", Role.LOSES_DATA),
                 )
             case Cause.ROOT:

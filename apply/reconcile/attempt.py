@@ -24,6 +24,7 @@ from apply.reconcile.journal import MAX_KNOWN_HASHES, Journal, JournalState
 from apply.reconcile.overridden import needs_restart
 from apply.reconcile.plan import Keeping, Plan, Pruning
 from apply.reconcile.verify import RESTART_NOTE, VerifyResult, truncate_errors
+from apply.syntax.queueing import Queueing
 from store.codes.finding import Finding
 from store.codes.host import INTERNAL, PRUNE_DEFERRED
 from store.errors import PathmeshError, UnavailableError
@@ -37,6 +38,7 @@ class Attempt:
     - `added`, `removed`: the allow-list lines that were changed.
     - `is_in_effect`: multipathd was verified with the desired files, which stay even if a setting or a LUN has an error.
     - `keeping`: the queueing that maps keep with the desired or the restored files, once either are on disk.
+    - `shortened`: the former queueing of the maps whose time the attempt has shortened, by WWID.
     """
 
     plan: Final[Plan]
@@ -49,6 +51,7 @@ class Attempt:
     has_reconfigured: bool = False
     is_in_effect: bool = False
     keeping: Keeping | None = None
+    shortened: Mapping[str, Queueing] = field(default_factory=dict)
 
     @classmethod
     def of(cls, plan: Plan) -> "Attempt":

@@ -32,6 +32,7 @@ class ReconcileHost:
     """Returns the WWIDs with devices that are still on their way into a map (see `apply.health.arrivals`)."""
     blocked: Callable[[], Collection[str]]
     """Returns the path devices that carry no I/O, although multipathd may not know that yet (see `apply.health.classify`)."""
+    stalled: Callable[[Collection[str]], Awaitable[Collection[str]]]
     udev_properties: Callable[[str], Mapping[str, str]]
     guest_disks: Callable[[], Awaitable[GuestDisks]]
     udev: UdevNotifier

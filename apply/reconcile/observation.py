@@ -25,6 +25,7 @@ from apply.files.render import (
 )
 from apply.reconcile.desired import rollback_files
 from apply.reconcile.journal import JournalState
+from apply.syntax.queueing import Queueing
 from apply.syntax.reader import Statement, read_conf
 
 MAX_GAP_SECONDS = 60.0
@@ -55,6 +56,7 @@ class Observation:
     - `root_maps`: the WWIDs of the maps below the root file system.
     - `rejected_maps`: the WWIDs of the maps that the last `reconfigure` could not rebuild (see `LastReconfigure`).
     - `working_since`: since when the maps that keep their queueing have had a working path, by WWID.
+    - `former_queueing`: the queueing that the last apply has shortened for maps that then had no working path, by WWID.
     """
 
     node: str
@@ -73,6 +75,7 @@ class Observation:
     root_maps: frozenset[str]
     rejected_maps: Collection[str]
     working_since: Mapping[str, float]
+    former_queueing: Mapping[str, Queueing]
     timers: FreeTimers
     now: float
 

@@ -17,6 +17,7 @@ from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.desired import Changes, DesiredState, find_changes, ignore_header_changes, names_to_free
 from apply.reconcile.observation import FreeTimers, Observation
 from apply.reconcile.wanted_state import WantedState
+from apply.syntax.queueing import Queueing
 from apply.volumes.names.model import Rename
 from store.codes.finding import Finding
 from store.document import keys_not_in
@@ -51,6 +52,7 @@ class Decision(NamedTuple):
     """The action, and the `refusals` or the `error` that lead to it.
 
     `sacrificed` are the maps that a forced write may damage. `side_effects` are the notes about harms that a `reconfigure` accepts.
+    `shortened` has the present queueing of the maps whose time it shortens, by WWID.
     """
 
     action: Action = Action.WRITE
@@ -58,6 +60,7 @@ class Decision(NamedTuple):
     error: PathmeshError | None = None
     sacrificed: frozenset[str] = frozenset()
     side_effects: tuple[Finding, ...] = ()
+    shortened: Mapping[str, Queueing] = MappingProxyType({})
 
 
 class Pruning(NamedTuple):

@@ -27,6 +27,7 @@ from apply.files.generated import owner_of
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
 from apply.files.root_device import maps_below
+from apply.health.classify import SERVING, has_path
 from apply.multipathd.client import AgentOverloaded, MultipathdError
 from apply.multipathd.control import DaemonControl, ReconfigurePending
 from apply.multipathd.topology import DaemonSnapshot
@@ -60,6 +61,7 @@ from apply.reconcile.prober import Prober, overload_or
 from apply.reconcile.steps import MapsAtRisk, PlanOutdated, ReconcileSteps
 from apply.reconcile.transaction import ApplyTransaction
 from apply.reconcile.verify import MAX_APPLY_ERRORS, truncate_errors
+from apply.syntax.queueing import Queueing
 from store.codes.finding import Finding, finding
 from store.codes.host import (
     FOREIGN_OR_EDITED_FILE,
@@ -122,6 +124,8 @@ class Reconciler:
         )
         self._timers = FreeTimers()
         self._working_since: Mapping[str, float] = {}
+        self._former_queueing: Mapping[str, Queueing] = {}
+        self._must_look_again = False
         self._planned_at = 0.0
         self._lock = asyncio.Lock()
         self.file_owners: Mapping[str, str] = {}
@@ -173,6 +177,7 @@ class Reconciler:
         async with self._lock:
             records, side_effects = JournalState(), []
             self.needs_no_consent = False
+            self._must_look_again = False
             try:
                 records = await self._ownership.recover()
                 await self._resume()
@@ -235,7 +240,7 @@ class Reconciler:
         attempt = Attempt.of(plan)
         try:
             outcome = await self._execute(attempt)
-            self._working_since = (attempt.keeping or plan.keeping).working_since
+            self._note_queueing(attempt)
         except MapsAtRisk as risk:
             if not (may_repeat and isinstance(risk, PlanOutdated)):
                 return plan, self._postponed(attempt, risk.errors)
@@ -245,6 +250,19 @@ class Reconciler:
             return plan, outcome
         # A map has got a user or lost its paths during the attempt. The next plan keeps its name or its queueing, and applies the rest.
         return await self._apply(desired, await self._ownership.recover(), mode, may_repeat=False)
+
+    def _note_queueing(self, attempt: Attempt) -> None:
+        """Remember what the next apply needs to know about the maps that keep their queueing, or should have kept it.
+
+        A `reconfigure` waits for paths that have failed silently, and only then shows the outage. It also shows built-in values, which
+        may be longer than a kept one. In both cases, the next apply is due at once.
+        """
+        plan = attempt.plan
+        maps = self._daemon.last.maps if self._daemon.last else {}
+        self._working_since = (attempt.keeping or plan.keeping).working_since
+        shortened = attempt.shortened.items()
+        self._former_queueing = {wwid: former for wwid, former in shortened if wwid in maps and not has_path(maps[wwid], SERVING)}
+        self._must_look_again = attempt.has_reconfigured and attempt.is_in_effect and bool(plan.keeping.kept or self._former_queueing)
 
     def _observe(self, records: JournalState, rejected_maps: Collection[str]) -> Observation:
         """Read the host's files. This call blocks."""
@@ -267,6 +285,7 @@ class Reconciler:
             root_maps=maps_below(self._paths.root, {"/"}),
             rejected_maps=rejected_maps,
             working_since=self._working_since,
+            former_queueing=self._former_queueing,
             timers=self._timers,
             now=self._clock(),
         )
@@ -322,8 +341,10 @@ class Reconciler:
         return bool(self._timers.running(self._clock()))
 
     @property
-    def seconds_until_release(self) -> float:
-        """The time until the next map's outage has been over long enough to release its queueing. It is infinite if there is none."""
+    def seconds_until_queueing_check(self) -> float:
+        """The time until a map may need to keep its queueing or to release it, without any further event. It may be infinite."""
+        if self._must_look_again:
+            return 0.0
         remaining = (since + RECOVERY_SECONDS - self._planned_at for since in self._working_since.values())
         return min((seconds for seconds in remaining if seconds > 0), default=math.inf)
 

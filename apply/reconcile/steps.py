@@ -216,6 +216,7 @@ class ReconcileSteps:
             raise PlanOutdated(errors)
         if renames:
             self.rename_log.expect_renames()
+        attempt.shortened = {} if is_rollback else {**harms.shortened, **attempt.shortened}
         return [*damage.side_effects, *harms.side_effects]
 
     async def read_back(self, attempt: Attempt, *, patience: float = 1.0, untouched: DaemonSnapshot | None = None) -> VerifyResult:

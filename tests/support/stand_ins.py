@@ -109,6 +109,7 @@ def make_reconcile_host(**parts):
         "in_use_now": parts.get("in_use", NullUsageCheck()),
         "renames": NullRenameCheck(),
         "blocked": tuple,
+        "stalled": no_objections,
         "udev_properties": lambda device: {},
         "guest_disks": no_guests,
         "udev": NoUdev(),

@@ -7,7 +7,7 @@ from agent.cluster.view.history.previous_values import PreviousValue
 from agent.cluster.view.queries.unapplied import apply_detail, kept_names, kept_queueing, local_values_of, postponed_removals
 from agent.edits.queueing.settings import affects_queueing
 from agent.edits.renames import configured_name
-from apply.cells.kept_queueing import queueing_notes
+from apply.cells.kept_queueing import Cause, queueing_notes
 from apply.cells.local_values import LocalValue, local_value_findings
 from apply.cells.map_names import KeptName
 from apply.config.defaults_placement import overridden_keywords
@@ -45,9 +45,11 @@ class EditEffects:
 
     def kept_queueing(self, node: str) -> Finding | None:
         """Return a note that names the node's maps which keep their queueing against this edit. It has the steps of the first map."""
-        kept = [item for item in kept_queueing(self._view, node).values() if self._affects_queueing(item.wwid)]
-        if not kept:
+        items = kept_queueing(self._view, node).values()
+        if not any(self._affects_queueing(item.wwid) for item in items):
             return None
+        # The same apply may have read an edit of the host's own files, which concerns other maps.
+        kept = [item for item in items if item.cause == Cause.OUTAGE or self._affects_queueing(item.wwid)]
         notes = queueing_notes(kept, 1)
         message = "; ".join(note.message for note in notes)
         if omitted := apply_detail(self._view, node).kept_queueing_omitted:

@@ -62,11 +62,17 @@ class Comparison(NamedTuple):
     after: Mapping[str, MapFate]
     root_harms: Mapping[str, QueueingHarm]
 
+    def shortened(self) -> dict[str, Queueing]:
+        """Return the present queueing of each map that queues now, and whose time gets shorter."""
+        changed = (wwid for wwid, fate in self.after.items() if fate.queueing != self.before[wwid] and self.live.maps[wwid].queues)
+        return {wwid: self.before[wwid] for wwid in changed if is_shorter(self.after[wwid].queueing, self.before[wwid])}
+
 
 def compare(plan: Plan, live: DaemonSnapshot, texts: Mapping[str, str]) -> Planning[Comparison]:
     """Compare the maps with what these files, given by path and in reading order, will make of them."""
     properties = yield from probes.UDEV_PROPERTIES(NextPaths(live, texts).devices_to_ask())
     before = present_queueing(live)
+    before |= {wwid: former for wwid, former in plan.host.former_queueing.items() if wwid in before and is_shorter(before[wwid], former)}
     after = forecast(live, texts, confirmed(plan.host.records.committed.built_in, live.config), properties)
     return Comparison(live, before, after, _root_harms(plan, live, texts, before))
 
@@ -94,7 +100,7 @@ def protection_causes(plan: Plan, live: DaemonSnapshot, wwids: Collection[str]) 
     causes = {}
     for wwid in wwids:
         was_in_outage = wwid in plan.host.kept_by_outage
-        holds_io = wwid not in since and live.maps[wwid].queues
+        holds_io = wwid not in since and (live.maps[wwid].queues or wwid in plan.host.former_queueing)
         is_recovering = was_in_outage and plan.host.now - since.get(wwid, plan.host.now) < RECOVERY_SECONDS
         if holds_io or is_recovering:
             causes[wwid] = Cause.OUTAGE
@@ -106,10 +112,15 @@ def protection_causes(plan: Plan, live: DaemonSnapshot, wwids: Collection[str]) 
 
 
 def working_since(plan: Plan, live: DaemonSnapshot, wwids: Collection[str]) -> Planning[dict[str, float]]:
-    """Return the time since which each of these maps has had a working path, as far as it was watched. The others are left out."""
+    """Return the time since which each of these maps has had a working path, as far as it was watched. The others are left out.
+
+    After a silent failure, the paths look sound for 10 s or more. Only the I/O that hangs shows it.
+    """
     host = plan.host
     blocked = (yield from probes.BLOCKED_DEVICES(host)) if wwids else ()
-    return {wwid: min(host.working_since.get(wwid, host.now), host.now) for wwid in wwids if working_paths(live.maps[wwid], blocked)}
+    devices = {wwid: live.maps[wwid].sysfs for wwid in wwids if working_paths(live.maps[wwid], blocked)}
+    stalled = yield from probes.STALLED_DEVICES(set(devices.values()))
+    return {wwid: min(host.working_since.get(wwid, host.now), host.now) for wwid, device in devices.items() if device not in stalled}
 
 
 def working_paths(mpath: Map, blocked: Collection[str]) -> set[str]:

@@ -2,10 +2,11 @@
 
     state       event                                                          next state
     not kept    a `reconfigure` is due, and would harm the map's queueing      kept, in the last drop-in (`apply.files.queueing_file`)
+    not kept    a `reconfigure` has just shortened it, and found no path       kept, with the time that it had before
     kept        the other files give it as much, or the map is gone            not kept
     kept        the cause ends; for an outage, a path has worked for a minute  not kept
 
-Without a `reconfigure`, no further map keeps a value, so neither an outage nor an upgrade changes a file. If the polling interval
+Otherwise no further map keeps a value, so neither an outage nor an upgrade changes a file. If the polling interval
 changes, the map gets the count that lasts as long.
 """
 
@@ -30,7 +31,8 @@ def keep_queueing(plan: Plan) -> Planning[Plan]:
     files = plan.target.rendered.files
     present = plan.host.kept_values
     if not plan.reconfigures:
-        keeping = yield from _keeping(plan, live, files, present.keys() & live.maps.keys(), used=plan.host.kept_by_outage)
+        examined = live.maps.keys() & {*present, *plan.host.former_queueing}
+        keeping = yield from _keeping(plan, live, files, examined, used=plan.host.kept_by_outage)
         if _values(keeping) == present:
             return replace(plan, keeping=keeping)
     keeping = yield from _keeping(plan, live, files, live.maps)

@@ -41,7 +41,8 @@ def harm_decision(plan: Plan, live: DaemonSnapshot, texts: Mapping[str, str], *,
     comparison = yield from compare(plan, live, texts)
     final, passable = yield from _path_errors(plan, comparison, is_rollback=is_rollback)
     final += yield from _queueing_errors(plan, comparison)
-    passable += yield from _forgotten_section_errors(plan, live)
+    forgotten = yield from _forgotten_section_errors(plan, live)
+    passable += forgotten
 
     maps = NextMaps(live, texts)
     new_maps = NextPaths(live, texts).new_maps(plan.allowed_after)
@@ -61,7 +62,10 @@ def harm_decision(plan: Plan, live: DaemonSnapshot, texts: Mapping[str, str], *,
         return Decision(Action.REFUSE if errors[0].code == FOREIGN_MAP_AFFECTED else Action.POSTPONE, tuple(errors))
     notes = yield from _new_map_notes(unexamined, pools)
     notes += yield from shared_setting_notes(plan, live, maps)
-    return Decision(side_effects=tuple(notes))
+    for error in forgotten:
+        message = f"after an apply, the map {live.names[error.wwid]} queues I/O without a limit, and lacks its settings until a path works"
+        notes.append(Finding(MAP_HARMED, message, advice_for(WAITING_IO, MAP=live.names[error.wwid], WWID=error.wwid), ids=error.ids))
+    return Decision(side_effects=tuple(notes), shortened=comparison.shortened())
 
 
 def _pool_error(plan: Plan, wwid: str, pool: Blocker) -> Finding:

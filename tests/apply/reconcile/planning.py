@@ -39,6 +39,7 @@ BARE_HOST = Observation(
     root_maps=frozenset(),
     rejected_maps=(),
     working_since={},
+    former_queueing={},
     timers=FreeTimers(),
     now=1000.0,
 )

@@ -1,5 +1,6 @@
 """The queueing that a map in use keeps during an outage, and on a node that waits."""
 
+import math
 from dataclasses import replace
 
 import pytest
@@ -58,7 +59,7 @@ async def test_a_map_without_a_path_keeps_its_time_until_a_path_has_worked_for_a
     host.set_paths(A, ("ready", "faulty"))
     await host.apply(second)
     await host.apply(second, later=RECOVERY_SECONDS - 1)
-    assert (await host.seconds(A), host.reconciler.seconds_until_release) == (kept, 1)
+    assert (await host.seconds(A), host.reconciler.seconds_until_queueing_check) == (kept, 1)
     outcome = await host.apply(second, later=1)
     assert (await host.seconds(A), host.keeps, outcome.notes, outcome.kept_queueing) == (released, False, (), {})
 
@@ -85,6 +86,32 @@ async def test_a_path_that_carries_no_io_does_not_work(host, states, blocked):
     host.set_paths(A, states)
     host.blocked.update(blocked)
     assert (await host.apply(FAIL)).kept_queueing[A].retries == "queue"
+
+
+async def test_a_map_whose_io_hangs_has_no_working_path(host):
+    await host.apply(QUEUE)
+    host.is_stalled = True
+    await host.apply(FAIL)
+    assert await host.seconds(A) == "queue"
+
+
+@pytest.mark.parametrize("shorter", ["2", "fail"])
+async def test_an_outage_that_only_the_reconfigure_shows_brings_the_time_back(host, shorter):
+    await host.apply(config(no_path_retry="60"))
+    host.hooks["apply.reconfigured"] = lambda: host.set_paths(A, DOWN)
+    await host.apply(config(no_path_retry=shorter))
+    assert host.reconciler.seconds_until_queueing_check == 0
+    for _ in range(2):
+        outcome = await host.apply(config(no_path_retry=shorter))
+        assert (await host.seconds(A), [note.wwid for note in outcome.notes]) == (300, [A])
+    assert host.reconciler.seconds_until_queueing_check == math.inf
+
+
+async def test_an_outage_after_the_apply_gets_the_new_time(host):
+    await host.apply(QUEUE)
+    await host.apply(FAIL)
+    host.set_paths(A, DOWN)
+    assert not (await host.apply(FAIL)).kept_queueing
 
 
 async def test_a_release_that_must_wait_does_not_begin_the_minute_again(host):
@@ -279,7 +306,12 @@ async def test_the_apply_waits_for_a_map_that_queues_without_a_path_device(host,
         del host.used[A]
     else:
         wanted = config({"no_path_retry": "queue"}) if way_on == "a longer time" else replace(wanted, allows_removals=True)
-    assert (await host.apply(wanted)).applied == wanted.digest
+    outcome = await host.apply(wanted)
+    is_forgotten = way_on in ("--allow-removals", "a longer time")
+    assert (outcome.applied, any("lacks its settings" in note.message for note in notes(outcome, "map-harmed"))) == (
+        wanted.digest,
+        is_forgotten,
+    )
     assert (await host.apply(QUEUE)).applied == QUEUE.digest, "multipathd has nothing left to forget"
 
 
