@@ -28,6 +28,7 @@ from apply.host.names import host_names
 from apply.host.nvme_controllers import NvmeControllers, ask_simulated
 from apply.host.nvme_identify import ask_controller
 from apply.host.run_command import HostProgramRunner, ProgramRunner
+from apply.host.scsi.devices import Answer
 from apply.host.scsi.kernel import KernelScsiDevices
 from apply.host.scsi.simulated import SimulatedScsiDevices
 from apply.host.stalled_devices import stalled_devices
@@ -134,6 +135,7 @@ class HostAccess:
             arriving=arriving,
             blocked=self._blocked_devices,
             stalled=partial(stalled_devices, self.io_counters()),
+            silent_paths=self._silent_paths,
             udev_properties=CachedIdentities(self.sysfs).udev_properties,
             guest_disks=read_guests,
             udev=self._udev(self.programs),
@@ -144,6 +146,13 @@ class HostAccess:
             stale_paths=self._stale_path_errors,
             activation=self.task_host.activation,
         )
+
+    async def _silent_paths(self, names: Collection[str]) -> Collection[str]:
+        """Return the SCSI disks among these that do not report their identity."""
+        devices = self.task_host.devices
+        disks = [disk for disk in await devices.disks() if disk.name in names]
+        answers = await devices.identify(disks)
+        return {disk.name for disk, identity in zip(disks, answers, strict=True) if identity.answer is not Answer.IDENTIFIED}
 
     def _blocked_devices(self) -> Collection[str]:
         self.sysfs.attached_disks()

@@ -33,6 +33,7 @@ class ReconcileHost:
     blocked: Callable[[], Collection[str]]
     """Returns the path devices that carry no I/O, although multipathd may not know that yet (see `apply.health.classify`)."""
     stalled: Callable[[Collection[str]], Awaitable[Collection[str]]]
+    silent_paths: Callable[[Collection[str]], Awaitable[Collection[str]]]
     udev_properties: Callable[[str], Mapping[str, str]]
     guest_disks: Callable[[], Awaitable[GuestDisks]]
     udev: UdevNotifier

@@ -41,6 +41,7 @@ class Prober:
             probes.STALE_PATHS: lambda subject: guard.maps_with_stale_paths(*subject),
             probes.BLOCKED_DEVICES: lambda _: run_in_thread(host.blocked),
             probes.STALLED_DEVICES: host.stalled,
+            probes.SILENT_PATHS: host.silent_paths,
             probes.UDEV_PROPERTIES: lambda devices: run_in_thread(lambda: {device: host.udev_properties(device) for device in devices}),
             probes.KERNEL_LUNS: self._kernel_luns,
             probes.GUESTS_OF_LUNS: self._guests_of_luns,

@@ -42,6 +42,7 @@ MAP_STATES: Probe[Observation, MapStates] = Probe("the exact sizes of all maps a
 STALE_PATHS: Probe[tuple[MapStates, Collection[str], Collection[str]], Mapping[str, Finding]] = Probe("the paths to other disks")
 BLOCKED_DEVICES: Probe[Observation, Collection[str]] = Probe("the path devices whose port, session or controller carries no I/O")
 STALLED_DEVICES: Probe[Collection[str], Collection[str]] = Probe("the devices of maps whose I/O does not complete")
+SILENT_PATHS: Probe[Collection[str], Collection[str]] = Probe("the path devices that do not answer a command")
 UDEV_PROPERTIES: Probe[Collection[str], Mapping[str, Mapping[str, str]]] = Probe("the properties of path devices")
 KERNEL_LUNS: Probe[Observation, tuple[Collection[str], Collection[str]]] = Probe("the attached LUNs, and those that are still arriving")
 GUESTS_OF_LUNS: Probe[_Names, _Names] = Probe("a guest whose configuration has the LUN")

@@ -110,6 +110,7 @@ def make_reconcile_host(**parts):
         "renames": NullRenameCheck(),
         "blocked": tuple,
         "stalled": no_objections,
+        "silent_paths": no_objections,
         "udev_properties": lambda device: {},
         "guest_disks": no_guests,
         "udev": NoUdev(),

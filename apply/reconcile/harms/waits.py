@@ -7,14 +7,14 @@ A wait must not block the way out of an outage. As long as each map in use keeps
 - one that creates the map of a LUN that the boot or a guest needs.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import PurePath
 
 from apply.cells.kept_queueing import Cause
 from apply.files.generated import correction_hint
 from apply.files.render import DROP_IN_NAMES, QUEUEING_DROP_IN
 from apply.health.classify import PathClass, classify_path
-from apply.multipathd.topology import DaemonSnapshot, sanitize
+from apply.multipathd.topology import DaemonSnapshot, Map, sanitize
 from apply.reconcile import probes
 from apply.reconcile.desired import abbreviate_names
 from apply.reconcile.harms.comparison import Comparison, compare, queueing_harms, working_paths, working_since
@@ -56,8 +56,10 @@ def harm_decision(plan: Plan, live: DaemonSnapshot, texts: Mapping[str, str], *,
     if passable and not final:
         harmless = {wwid: name for wwid, name in names.items() if wwid not in pools or wwid in for_boot}
         has_consent = plan.target.allows_removals or plan.target.may_harm
-        if is_rollback or has_consent or (yield from _ends_outage(plan, comparison, harmless)):
+        if is_rollback:
             passable = []
+        elif has_consent or (yield from _ends_outage(plan, comparison, harmless)):
+            passable = yield from _without_answering_path(comparison, passable)
     if errors := truncate_errors(final or passable):
         return Decision(Action.REFUSE if errors[0].code == FOREIGN_MAP_AFFECTED else Action.POSTPONE, tuple(errors))
     notes = yield from _new_map_notes(unexamined, pools)
@@ -126,22 +128,49 @@ def _path_errors(plan: Plan, comparison: Comparison, *, is_rollback: bool) -> Pl
     refusals, final, passable = [], [], []
     for wwid, lost in losing.items():
         mpath = live.maps[wwid]
-        alive = {path.dev for _, path in mpath.paths() if classify_path(path)[0] is not PathClass.FAILED}
+        alive = _alive_paths(mpath)
         if all(path.dev in lost for _, path in mpath.paths()):
             loss = next(iter(lost.values()))
             # The verification would roll back a configured LUN's loss in vain, because no rollback changes the host's own files.
             if wwid in used or (wwid in plan.names and not is_rollback and not _is_managed(loss)):
                 message = f"the map {mpath.name} would lose all its paths to {_describe(loss)}"
                 refusals.append(Finding(FOREIGN_MAP_AFFECTED, message, _correction(loss), ids=(wwid,)))
-        elif wwid in used and (devices := sorted(alive.intersection(lost))):
-            loss = lost[devices[0]]
-            message = f"the apply is waiting for the map {mpath.name}, which would lose {abbreviate_names(devices)} to {_describe(loss)}"
+        elif wwid in used and not alive.isdisjoint(lost):
             if (working_paths(mpath, blocked) or alive).issubset(lost):
-                final.append(Finding(MAP_AT_RISK, f"{message}. The map has no other working path", _correction(loss), ids=(wwid,)))
+                final.append(_last_path_error(mpath, lost))
             else:
-                hint = f"{_correction(loss)}. If the loss is intended, run `{_WAY_ON}` on {plan.host.node}"
-                passable.append(Finding(MAP_AT_RISK, message, hint, ids=(wwid,)))
+                error = _path_error(mpath, lost)
+                way_on = f"If the loss is intended, run `{_WAY_ON}` on {plan.host.node}"
+                passable.append(error._replace(advice=Advice.of(error.advice, way_on)))
     return [*refusals, *final], passable
+
+
+def _without_answering_path(comparison: Comparison, errors: Sequence[Finding]) -> Planning[list[Finding]]:
+    """Return an error for each map of the `errors` that would lose paths, and none of whose other paths answers a command now.
+
+    multipathd needs 10 s or more to notice a silent failure, so its word is not enough to give up a path that works.
+    """
+    live = comparison.live
+    losing = {error.wwid: fate.lost_paths for error in errors if (fate := comparison.after.get(error.wwid)) and fate.lost_paths}
+    remaining = {wwid: _alive_paths(live.maps[wwid]).difference(lost) for wwid, lost in losing.items()}
+    silent = yield from probes.SILENT_PATHS({device for devices in remaining.values() for device in devices})
+    return [_last_path_error(live.maps[wwid], losing[wwid]) for wwid, devices in remaining.items() if devices.issubset(silent)]
+
+
+def _alive_paths(mpath: Map) -> set[str]:
+    return {path.dev for _, path in mpath.paths() if classify_path(path)[0] is not PathClass.FAILED}
+
+
+def _path_error(mpath: Map, lost: Mapping[str, PathLoss]) -> Finding:
+    devices = sorted(_alive_paths(mpath).intersection(lost))
+    loss = lost[devices[0]]
+    message = f"the apply is waiting for the map {mpath.name}, which would lose {abbreviate_names(devices)} to {_describe(loss)}"
+    return Finding(MAP_AT_RISK, message, _correction(loss), ids=(mpath.uuid,))
+
+
+def _last_path_error(mpath: Map, lost: Mapping[str, PathLoss]) -> Finding:
+    error = _path_error(mpath, lost)
+    return error._replace(message=f"{error.message}. The map has no other working path")
 
 
 def _is_managed(loss: PathLoss) -> bool:

@@ -1,5 +1,6 @@
 """The reasons for a `reconfigure` on a host whose managed files are all written and verified."""
 
+from apply.health.classify import SERVING, has_path
 from apply.reconcile import probes
 from apply.reconcile.maps.drift import wrong_queueing
 from apply.reconcile.plan import Plan
@@ -17,6 +18,8 @@ def needs_reload(plan: Plan) -> Planning[bool]:
         return True
     if plan.host.fingerprint == plan.host.records.committed.fingerprint:
         return False
+    if plan.force and not all(has_path(mpath, SERVING) for mpath in plan.snapshot.maps.values()):
+        return True  # the admin may have removed the rule that excludes its paths
     attached, arriving = yield from probes.KERNEL_LUNS(plan.host)
     return bool(verify_host(plan.wanted_state(attached, arriving), plan.snapshot).errors)
 

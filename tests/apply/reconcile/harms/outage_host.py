@@ -49,6 +49,7 @@ class OutageHost(RestartableHost):
         self.used = dict.fromkeys((A, B), "open 1 times")
         self.blocked = set()
         self.is_stalled = False
+        self.silent = set()
         self.properties = {}
         self.guests = []
         self.hooks = {}
@@ -60,11 +61,14 @@ class OutageHost(RestartableHost):
         async def guest_disks():
             return GuestDisks(self.guests)
 
+        async def silent_paths(devices):
+            return self.silent.intersection(devices)
+
         async def stalled(devices):
             return devices if self.is_stalled else ()
 
         facts = {"blocked": lambda: self.blocked, "udev_properties": lambda dev: self.properties.get(dev, {}), "guest_disks": guest_disks}
-        host = make_reconcile_host(in_use=self, stalled=stalled, **facts, **checks)
+        host = make_reconcile_host(in_use=self, stalled=stalled, silent_paths=silent_paths, **facts, **checks)
         self.reconciler = Reconciler(
             self.paths, DaemonControl(self, IMPATIENT), self.records, lambda: self.now, host=host, failpoint=self._reach
         )

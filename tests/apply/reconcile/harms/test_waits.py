@@ -92,12 +92,13 @@ async def test_only_some_applies_take_a_path(host, way):
 
 
 @pytest.mark.parametrize("way", WAYS_ON)
-@pytest.mark.parametrize("other", ["faulty", "ghost", "blocked"])
+@pytest.mark.parametrize("other", ["faulty", "ghost", "blocked", "silent"])
 async def test_no_apply_takes_the_last_working_path(host, way, other):
     await host.apply(FIRST)
     host.write(ONE_PATH)
-    host.set_paths(B, UP if other == "blocked" else ("ready", other))
+    host.set_paths(B, UP if other in ("blocked", "silent") else ("ready", other))
     host.blocked = {"sdbb"} if other == "blocked" else set()
+    host.silent = {"sdbb"} if other == "silent" else set()
     assert is_waiting(host, await host.apply(await way(host), force=True), B)
 
 
@@ -126,6 +127,18 @@ async def test_a_rollback_does_not_wait_for_a_redundant_path(host):
     host.hooks["apply.reconfigured"] = lambda: host.write(ONE_PATH)
     await host.apply(config(others=(Lun(C, "other", options={"path_selector": "unknown 0"}),)))
     assert C in await host.names()
+
+
+async def test_a_forced_apply_gives_a_map_without_a_working_path_the_paths_of_a_removed_rule(host):
+    host.write(ONE_PATH)
+    await host.apply(replace(FIRST, allows_removals=True))
+    host.write("")
+    await host.apply(FIRST, force=True)
+    assert await host.devices(B) == ["sdbb"]
+    host.set_paths(B, ("ready", "faulty"))
+    for force, devices in ((False, ["sdbb"]), (True, ["sdba", "sdbb"])):
+        await host.apply(FIRST, force=force)
+        assert await host.devices(B) == devices
 
 
 async def test_an_exception_that_has_left_the_files_counts_as_a_new_rule(host):
