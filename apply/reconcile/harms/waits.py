@@ -193,9 +193,9 @@ def _correction(loss: PathLoss) -> str:
 def _ends_outage(plan: Plan, comparison: Comparison, new_maps: Mapping[str, str]) -> Planning[bool]:
     """Return whether the apply lets waiting I/O wait longer, or creates a needed one of these maps (WWID to name)."""
     live = comparison.live
-    longer = [
-        wwid for wwid, fate in comparison.after.items() if fate.queueing.is_known and is_shorter(comparison.before[wwid], fate.queueing)
-    ]
+    # A kept count is rounded up, which is no longer time that anybody has asked for.
+    known = (wwid for wwid, fate in comparison.after.items() if fate.queueing.is_known and wwid not in plan.keeping.kept)
+    longer = [wwid for wwid in known if is_shorter(comparison.before[wwid], comparison.after[wwid].queueing)]
     working = yield from working_since(plan, live, longer)
     if (yield from probes.RUNNING_USERS({wwid: live.names[wwid] for wwid in longer if wwid not in working})):
         return True

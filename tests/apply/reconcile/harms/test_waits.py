@@ -63,12 +63,17 @@ async def with_longer_time_for_fstab(host):
     return await with_longer_time(host)
 
 
+async def with_rounded_kept_count(host):
+    host.set_paths(A, DOWN)
+    return config(no_path_retry="2", polling_interval="7")
+
+
 async def with_longer_time_and_paths(host):
     return config(no_path_retry="queue")
 
 
 WAYS_ON = [with_removals, with_force, with_longer_time, with_lun_of_fstab, with_lun_of_guest]
-NO_WAYS_ON = [with_unneeded_lun, with_longer_time_for_fstab, with_longer_time_and_paths]
+NO_WAYS_ON = [with_unneeded_lun, with_rounded_kept_count, with_longer_time_for_fstab, with_longer_time_and_paths]
 
 
 async def test_the_apply_waits_for_a_working_path_and_names_the_line(host):
