@@ -33,6 +33,7 @@ LONGEST_FIRST = (
     "test_unrelated_edit.py",
     "test_generated_configurations.py",
     "test_changes_in_an_outage.py",
+    "test_silent_outage.py",
 )
 """The files whose tests take minutes, in the order in which they start. At the end of a run, they would leave the other cores idle.
 
