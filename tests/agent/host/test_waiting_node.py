@@ -49,11 +49,12 @@ def test_only_allow_removals_takes_the_old_luns_away(cluster: Any) -> None:
         cluster.wait(10)
         assert maps(node) == OLD_MAPS
         result = node.run("apply", "--now", check=False)
-        assert (result.returncode, result.stderr.count("not applied: ")) == (1, 3)
+        assert (result.returncode, result.stderr.count("not applied: ")) == (1, 2)
         node.stop()
         node.start_agent()
         cluster.wait(10)
-        assert maps(node) == {**OLD_MAPS, "spare": "on"} and node.get("/v1/apply")["apply"]["state"] == "pending"
+        assert maps(node) == {"data": "on", "other": "off", "spare": "on"}, "only a map in use keeps its queueing"
+        assert node.get("/v1/apply")["apply"]["state"] == "pending"
         node.run("apply", "--now", "--allow-removals")
         assert maps(node) == {"renamed": "off", "spare": "on"}
 
