@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.journal import BuiltInValue
-from apply.syntax.effective_value import DeviceKey, device_entries
+from apply.syntax.effective_value import DeviceKey, device_entries, device_key, printed_values
 from apply.syntax.incremental_reader import read_incrementally
 from apply.syntax.queueing import FLUSH, QUEUE_FEATURE, RETRIES
 from apply.syntax.reader import Statement
@@ -52,7 +52,9 @@ def confirmed(known: Collection[BuiltInValue], loaded: Statement) -> BuiltIn:
 
 
 def _written(root: Statement) -> Iterable[tuple[DeviceKey, str]]:
-    for key, entry in device_entries(root).items():
+    for device in root.devices():
+        key = device_key(device)
+        entry = printed_values(device)
         yield from ((key, keyword) for keyword in entry)
         if QUEUE_FEATURE in entry.get("features", ""):  # multipathd turns it into this option when it merges two entries
             yield key, RETRIES

@@ -10,7 +10,7 @@ from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.reconcile.harms.built_in import KEYWORDS, WHOLE_ENTRY, BuiltIn
 from apply.reconcile.harms.next_paths import NextPaths, PathLoss, Properties
 from apply.reconcile.names.prediction import NextMaps
-from apply.syntax.effective_value import DeviceKey, device_entries, effective_lun_settings, printed_values
+from apply.syntax.effective_value import DeviceKey, device_entries, device_key, effective_lun_settings, printed_values
 from apply.syntax.queueing import FLUSH, QUEUE_FEATURE, RETRIES, Queueing, queueing_of, retry_count
 from apply.syntax.reader import Statement
 from store.grouping import group_by
@@ -103,16 +103,20 @@ def _next_entries(loaded: Statement, files: Statement, built_in: BuiltIn, model:
         if key.matches(*model):
             shown = {keyword: built_in.get((key, keyword)) for keyword in KEYWORDS if keyword in values}
             entries[key] = {keyword: value for keyword, value in shown.items() if value != ""}
-    for key, values in device_entries(files).items():
-        if key.matches(*model):
-            entry = entries.pop(key, {}) | values
-            if QUEUE_FEATURE in values.get("features", "") and RETRIES not in entry:
-                # multipathd turns the feature into the option only if it merges the entry with another one.
-                if built_in.get((key, WHOLE_ENTRY)):
-                    entry[RETRIES] = "queue"
-                elif RETRIES in files.merged("defaults") or any(RETRIES in weaker for weaker in entries.values()):
-                    entry[RETRIES] = None
-            entries[key] = entry
+    written = set()
+    for device in files.devices():
+        key = device_key(device)
+        if not key.matches(*model):
+            continue
+        entry = entries.pop(key, {}) | printed_values(device)
+        if QUEUE_FEATURE in (entry.get("features") or "") and RETRIES not in entry:
+            # multipathd turns the feature into the option whenever it merges the entry with an earlier one.
+            if key in written or built_in.get((key, WHOLE_ENTRY)):
+                entry[RETRIES] = "queue"
+            elif RETRIES in files.merged("defaults") or any(RETRIES in weaker for weaker in entries.values()):
+                entry[RETRIES] = None
+        entries[key] = entry
+        written.add(key)
     return list(entries.values())
 
 

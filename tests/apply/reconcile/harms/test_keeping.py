@@ -201,6 +201,21 @@ async def test_a_built_in_value_needs_no_keeping_but_a_line_that_looks_like_one_
         assert await host.seconds(A) == 500
 
 
+async def test_a_feature_that_multipathd_has_turned_into_the_option_is_no_built_in_value(stopped_host):
+    host = stopped_host
+    host.model = ("PURE", "FlashArray")
+    host.visible()
+    features = [device(f'features "{words}"', vendor="PURE", product="FlashArray") for words in ("1 queue_if_no_path", "0")]
+    async with host.running():
+        await in_outage(host, config({"no_path_retry": "2"}))
+        host.write("".join(features))
+        await host.apply(config())
+        assert (await host.seconds(A), host.keeps) == ("queue", False)
+        host.write("")
+        await host.apply(config(no_path_retry="2"))
+        assert await host.seconds(A) == "queue"
+
+
 async def test_the_apply_waits_if_a_later_file_overrides_the_kept_value(host):
     host.write(own_section(B, "no_path_retry queue"), "zzz.conf")
     await in_outage(host, config(), B)
