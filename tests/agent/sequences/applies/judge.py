@@ -76,7 +76,8 @@ class HostJudge:
     """The judge of one host. It remembers which maps keep a value because of an outage."""
 
     def __init__(self) -> None:
-        self.kept: set[str] = set()
+        self.kept: dict[str, float] = {}
+        """The time that each of these maps had when it began to keep it."""
         self._before_attempt: Mapping[str, MapState] = {}
 
     def judge(self, change: Change) -> list[Violation]:
@@ -87,7 +88,7 @@ class HostJudge:
         for lun, before in change.before.items():
             after = change.after.get(lun)
             if after is None or not before.is_used or before.is_given_up:
-                self.kept.discard(lun)
+                self.kept.pop(lun, None)
                 continue
             for rule, text in (*self._queueing(lun, change, before, after), *_paths(change, before)):
                 found.append(Violation(rule, f"{lun}: `{change.command}` {text}"))
@@ -101,7 +102,7 @@ class HostJudge:
             yield "queued-io", f"{shortens} without a working path"
         elif before.has_queued_io and before.has_section and not after.has_section and not _may_go_on(change):
             yield "queued-io", "makes multipathd forget the section of a map that holds I/O"
-        elif lun in self.kept and is_shorter and before.working and before.worked_for < RELEASE_SECONDS:
+        elif is_shorter and after.seconds < self.kept.get(lun, 0) and before.working and before.worked_for < RELEASE_SECONDS:
             yield "too-early", f"{shortens} after a path has worked for {before.worked_for:.0f} s"
         if change.command != "reconfigure" or not after.is_current:
             return
@@ -116,17 +117,18 @@ class HostJudge:
         if change.command != "reconfigure":
             return
         unguarded = self._before_attempt.get(lun, before).seconds if change.is_rollback else after.wanted
-        if after.seconds <= unguarded and not change.is_rollback:
-            self.kept.discard(lun)
+        is_given_by_files = after.seconds > before.seconds if change.is_rollback else after.seconds <= unguarded
+        if is_given_by_files:
+            self.kept.pop(lun, None)
         elif before.has_queued_io and after.is_current and after.seconds > unguarded:
-            self.kept.add(lun)
+            self.kept.setdefault(lun, before.seconds)
 
     def observe(self, maps: Mapping[str, MapState]) -> None:
         """Forget the kept values that Pathmesh may release by now. Call this before and after each change of the host."""
         for lun in list(self.kept):
             state = maps.get(lun)
             if state is None or not state.is_used or state.worked_for >= RELEASE_SECONDS or not (state.queues or state.working):
-                self.kept.remove(lun)
+                del self.kept[lun]
 
 
 def _paths(change: Change, before: MapState) -> Iterator[tuple[str, str]]:

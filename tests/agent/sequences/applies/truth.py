@@ -20,6 +20,8 @@ from tests.agent.sequences.applies.hosts import BOOT_LUN, BOOT_NODE, LAST_FILE, 
 from tests.agent.sequences.applies.judge import Change, HostJudge, MapState, Violation, missing_longer_times, unreleased_values
 
 _COMMANDS = {"configure": "reconfigure", "reload_map": "reload map", "set_queueing": "disablequeueing or restorequeueing"}
+UNSEEN_SECONDS = 5
+"""An outage this short can fall between two looks of the agent."""
 
 
 class HostTruth:
@@ -42,6 +44,8 @@ class HostTruth:
         """The host's own files at the last `reconfigure`."""
         self._skipped: set[str] = set()
         self._working_since: dict[str, float] = {}
+        self._interrupted: dict[str, tuple[float, float]] = {}
+        """For a map that keeps a value and has lost its paths again: since when they had worked, and when they failed."""
         self._own_values: dict[str, set[str]] = {}
         """The values that each LUN's own section has ever had. A rollback and a removed LUN go back to these."""
         self._held: Configuration | None = None
@@ -57,11 +61,13 @@ class HostTruth:
     def refresh(self) -> None:
         """Let multipathd and the judge notice the present state of the paths. Call this before and after each change of them."""
         self.daemon.refresh()
+        now = self.daemon.now
         for lun, mpath in self.daemon.maps.items():
             if mpath.usable:
-                self._working_since.setdefault(lun, self.daemon.now)
-            else:
-                self._working_since.pop(lun, None)
+                since, failed_at = self._interrupted.pop(lun, (now, now))
+                self._working_since.setdefault(lun, since if now - failed_at <= UNSEEN_SECONDS else now)
+            elif (since := self._working_since.pop(lun, None)) is not None and _name(lun) in self._judge.kept:
+                self._interrupted[lun] = since, now
         self._judge.observe(self._states())
 
     def observe(self, command: str, execute: Callable[[], Any]) -> Any:
@@ -88,7 +94,7 @@ class HostTruth:
     def _note_kept_values(self, states: dict[str, MapState]) -> None:
         for lun, mpath in self.daemon.maps.items():
             state = states[_name(lun)]
-            if _name(lun) in self._judge.kept and mpath.options.no_path_retry != "undef":
+            if _name(lun) in self._judge.kept and "no_path_retry" in self.daemon.config.multipaths.get(lun, {}):
                 self._kept_last.add(lun)
             elif not state.queues or state.seconds <= state.wanted:
                 self._kept_last.discard(lun)
