@@ -194,7 +194,8 @@ def _ends_outage(plan: Plan, comparison: Comparison, new_maps: Mapping[str, str]
     """Return whether the apply lets waiting I/O wait longer, or creates a needed one of these maps (WWID to name)."""
     live = comparison.live
     # A kept count is rounded up, which is no longer time that anybody has asked for.
-    known = (wwid for wwid, fate in comparison.after.items() if fate.queueing.is_known and wwid not in plan.keeping.kept)
+    rounded = {wwid for wwid, kept in plan.keeping.kept.items() if kept.retries}
+    known = (wwid for wwid, fate in comparison.after.items() if fate.queueing.is_known and wwid not in rounded)
     longer = [wwid for wwid in known if is_shorter(comparison.before[wwid], comparison.after[wwid].queueing)]
     working = yield from working_since(plan, live, longer)
     if (yield from probes.RUNNING_USERS({wwid: live.names[wwid] for wwid in longer if wwid not in working})):
