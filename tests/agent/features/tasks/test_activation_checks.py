@@ -53,7 +53,7 @@ async def share(site, **facts):
 async def verdict(site, changes, dry_run=True):
     """Return the errors or the warnings about LVM."""
     try:
-        return list((await site.writer.change(changes, ExpectedDigests(), dry_run=dry_run)).activations)
+        return list((await site.writer.change(changes, ExpectedDigests(), dry_run=dry_run)).host_warnings)
     except EditRejected as error:
         return error.problems
 
