@@ -105,4 +105,5 @@ def test_a_dead_lun_stops_queueing_and_queues_again_if_it_returns(site: Any) -> 
     wait_for_kill(node, REVIVED)
     node.start_agent()
     assert site.wait(task, n1="failed")["n1"]["code"] == "retire-not-dead"
-    assert site.queues(node, wwid) and [disk["holders"] for disk in site.disks(node, wwid)] == [[f"mpath-{wwid}"]] * 4
+    wait_for("the map queues again", lambda: site.queues(node, wwid))
+    assert [disk["holders"] for disk in site.disks(node, wwid)] == [[f"mpath-{wwid}"]] * 4
