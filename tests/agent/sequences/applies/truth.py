@@ -92,7 +92,7 @@ class HostTruth:
         return result
 
     def _note_kept_values(self, states: dict[str, MapState]) -> None:
-        for lun, mpath in self.daemon.maps.items():
+        for lun in self.daemon.maps:
             state = states[_name(lun)]
             if _name(lun) in self._judge.kept and "no_path_retry" in self.daemon.config.multipaths.get(lun, {}):
                 self._kept_last.add(lun)
