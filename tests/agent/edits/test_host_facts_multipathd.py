@@ -45,7 +45,7 @@ multipaths {{
 
 
 def test_effective_options_of_a_lun_and_of_its_array_model() -> None:
-    maps = (Map(uuid=A, vend="NETAPP", prod="LUN", hwhandler="1 alua"), Map(uuid=C, vend="##", prod="##"))
+    maps = (Map(uuid=A, vend="NETAPP", prod="LUN", hwhandler="1 alua"), Map(uuid=C, vend="##", prod="##", hwhandler="1 alua"))
     seen = {B: LunPaths(B, {}, False, "PURE", "FlashArray", None), "local": LunPaths("local", {}, False, "", "", None)}
     daemon = LocalMultipathd(DaemonSnapshot(7, read_conf(CONFIG), Topology(maps), seen))
     netapp, pure = daemon.arrays

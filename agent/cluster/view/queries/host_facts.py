@@ -51,7 +51,7 @@ class LocalMultipathd:
     def arrays(self) -> Sequence[ArrayModel]:
         """The array models that are attached to this node, sorted by vendor and product."""
         maps = self.snapshot.maps if self.snapshot is not None else {}
-        alua = {self._array_models[wwid] for wwid, mpath in maps.items() if "alua" in mpath.hwhandler.split()}
+        alua = {self._array_models.get(wwid) for wwid, mpath in maps.items() if "alua" in mpath.hwhandler.split()}
         revisions: dict[tuple[str, str] | None, set[str]] = {}
         for wwid, mpath in maps.items():
             revisions.setdefault(self._array_models.get(wwid), set()).add(mpath.revision)
