@@ -38,7 +38,7 @@ from apply.reconcile.desired import (
     PlanHold,
     with_unrecorded_files,
 )
-from apply.reconcile.harms.comparison import RECOVERY_LOOK_SECONDS, RECOVERY_SECONDS
+from apply.reconcile.harms.comparison import RECOVERY_SECONDS
 from apply.reconcile.host import ReconcileHost
 from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
@@ -346,7 +346,7 @@ class Reconciler:
         if self._must_look_again:
             return 0.0
         remaining = (since + RECOVERY_SECONDS - self._planned_at for since in self._working_since.values())
-        return min((min(seconds, RECOVERY_LOOK_SECONDS) for seconds in remaining if seconds > 0), default=math.inf)
+        return min((seconds for seconds in remaining if seconds > 0), default=math.inf)
 
     @property
     def awaiting_paths(self) -> frozenset[str]:

@@ -29,8 +29,6 @@ from apply.syntax.queueing import FLUSH, RETRIES, Queueing, is_shorter, retry_co
 
 RECOVERY_SECONDS = 60.0
 """How long a path must have worked before an outage is over. Paths often fail again while a controller or a switch restarts."""
-RECOVERY_LOOK_SECONDS = 5.0
-"""How often the paths are looked at during that time. A new outage starts it again."""
 
 
 class QueueingHarm(NamedTuple):

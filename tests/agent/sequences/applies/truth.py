@@ -21,7 +21,7 @@ from tests.agent.sequences.applies.judge import Change, HostJudge, MapState, Vio
 
 _COMMANDS = {"configure": "reconfigure", "reload_map": "reload map", "set_queueing": "disablequeueing or restorequeueing"}
 UNSEEN_SECONDS = 5
-"""An outage this short can fall between two looks of the agent."""
+"""An outage this short can fall between two health polls."""
 
 
 class HostTruth:

@@ -9,7 +9,7 @@ from apply.cells.apply_outcome import ApplyState, outcome_detail
 from apply.config.model import Lun
 from apply.files.render import MAIN_DROP_IN, QUEUEING_DROP_IN
 from apply.multipathd.client import DaemonDown
-from apply.reconcile.harms.comparison import RECOVERY_LOOK_SECONDS, RECOVERY_SECONDS
+from apply.reconcile.harms.comparison import RECOVERY_SECONDS
 from store.codes.advice import Role
 from tests.apply.reconcile.harms.outage_host import DOWN, UP, block, config, device, notes, own_section
 from tests.apply.reconcile.restartable_host import A, B, C, Crash, desired
@@ -58,7 +58,6 @@ async def test_a_map_without_a_path_keeps_its_time_until_a_path_has_worked_for_a
     assert host.reconfigures == 0
     host.set_paths(A, ("ready", "faulty"))
     await host.apply(second)
-    assert host.reconciler.seconds_until_queueing_check == RECOVERY_LOOK_SECONDS
     await host.apply(second, later=RECOVERY_SECONDS - 1)
     assert (await host.seconds(A), host.reconciler.seconds_until_queueing_check) == (kept, 1)
     outcome = await host.apply(second, later=1)
