@@ -79,11 +79,12 @@ class HostJudge:
         self.kept: dict[str, float] = {}
         """The time that each of these maps had when it began to keep it."""
         self._before_attempt: Mapping[str, MapState] = {}
+        self._kept_before_attempt: set[str] = set()
 
     def judge(self, change: Change) -> list[Violation]:
         """Return the violations of one command."""
         if change.command == "reconfigure" and not change.is_rollback:
-            self._before_attempt = change.before
+            self._before_attempt, self._kept_before_attempt = change.before, set(self.kept)
         found = []
         for lun, before in change.before.items():
             after = change.after.get(lun)
@@ -117,7 +118,9 @@ class HostJudge:
         if change.command != "reconfigure":
             return
         unguarded = self._before_attempt.get(lun, before).seconds if change.is_rollback else after.wanted
-        is_given_by_files = after.seconds > before.seconds if change.is_rollback else after.seconds <= unguarded
+        is_given_by_files = after.seconds <= unguarded
+        if change.is_rollback:  # the earlier files may have had a kept value
+            is_given_by_files = after.seconds > before.seconds or (is_given_by_files and lun not in self._kept_before_attempt)
         if is_given_by_files:
             self.kept.pop(lun, None)
         elif before.has_queued_io and after.is_current and after.seconds > unguarded:
