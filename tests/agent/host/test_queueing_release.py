@@ -21,7 +21,8 @@ state = "{{}}"
 """
 
 
-def test_the_value_is_released_a_minute_after_the_last_return_of_a_path():
+def test_the_value_is_released_a_minute_after_the_last_return_of_a_path(monkeypatch):
+    monkeypatch.setattr("agent.host.apply_loop.DRIFT_CHECK_SECONDS", 600.0)  # otherwise that check comes at the same time
     with virtual_nodes(1) as cluster:
         [node] = cluster.nodes
         node.luns.write_text(LUN.format("ready"))
