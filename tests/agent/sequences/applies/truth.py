@@ -130,6 +130,8 @@ class HostTruth:
             if state.has_section and (has_old_flag or not state.is_current):
                 states[_name(lun.wwid)] = replace(state, seconds=configured_seconds(daemon.config, lun))
             if state.is_root:
+                if lun.wwid not in self.configuration.luns:  # the value of a removed LUN need not decide any more
+                    states[_name(lun.wwid)] = replace(states[_name(lun.wwid)], has_own_value=False)
                 rounded = state.of_host + daemon.config.polling_interval - 1
                 root_limit = math.inf if expected.masks_built_in_values(self.configuration) else rounded
         return unreleased_values(states, root_limit)
