@@ -97,7 +97,9 @@ class HostJudge:
         return found
 
     def _queueing(self, lun: str, change: Change, before: MapState, after: MapState) -> Iterator[tuple[str, str]]:
-        is_shorter = after.is_current and after.seconds < before.seconds
+        # A map with a refused table keeps its old count, which lasts longer by accident if the polling interval has grown.
+        least = before.seconds if before.is_current else min(before.seconds, self.kept.get(lun, math.inf))
+        is_shorter = after.is_current and after.seconds < least
         shortens = f"shortens the queueing from {before.seconds} s to {after.seconds if after.queues else 0} s"
         if before.has_queued_io and (is_shorter or not after.queues):
             yield "queued-io", f"{shortens} without a working path"
