@@ -43,6 +43,10 @@ class KeptQueueing(Detail, frozen=True, omit_defaults=True):
     retries: str = ""
     flush: str = ""
 
+    def rank(self) -> tuple[bool, str]:
+        """Return the map's place in a list. Maps in an outage come first."""
+        return self.cause != Cause.OUTAGE, self.name
+
     def to_finding(self) -> Finding:
         """Return the note about the map."""
         options = {"no-path-retry": self.retries, "flush-on-last-del": self.flush}
@@ -69,8 +73,8 @@ class KeptQueueing(Detail, frozen=True, omit_defaults=True):
 
 
 def queueing_notes(kept: Iterable[KeptQueueing], most: int) -> list[Finding]:
-    """Return a note for each of the first maps, and one that names the others. Maps in an outage come first."""
-    ordered = sorted(kept, key=lambda item: (item.cause != Cause.OUTAGE, item.name))
+    """Return a note for each of the first maps, and one that names the others."""
+    ordered = sorted(kept, key=KeptQueueing.rank)
     notes = [item.to_finding() for item in ordered[:most]]
     if others := [item.name for item in ordered[most:]]:
         notes.append(finding(QUEUEING_KEPT, "further maps keep their queueing too: {maps}", maps=abbreviate_list(others, _MAX_LISTED)))

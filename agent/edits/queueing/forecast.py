@@ -52,7 +52,7 @@ def queueing_notes_for(view: ClusterView, nodes: Collection[str], after: Documen
             continue
         for item in _kept_on(view, node, after, level, is_reachable=node in fresh):
             nodes_by_item.setdefault(item, []).append(node)
-    ordered = sorted(nodes_by_item, key=lambda item: (item.cause != Cause.OUTAGE, item.name))
+    ordered = sorted(nodes_by_item, key=KeptQueueing.rank)
     notes = [on_nodes(item.to_finding(), nodes_by_item[item]) for item in ordered[:MAX_NOTES]]
     if others := ordered[MAX_NOTES:]:
         [summary] = queueing_notes({item.name: item for item in others}.values(), 0)
