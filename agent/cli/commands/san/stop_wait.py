@@ -89,7 +89,8 @@ class StopInquiry:
 
 def waiting_reasons(body: "OkToStopJson") -> list[str]:
     """Return the reasons for a command that has --wait. Those that the command line has added have no cause, and stay as they are."""
-    reasons, causes = body["reasons"], body["causes"]
+    reasons = body["reasons"]
+    causes = body["causes"]
     return reasons[: len(reasons) - len(causes)] + [cause["while_waiting"] for cause in causes]
 
 
