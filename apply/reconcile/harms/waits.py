@@ -184,7 +184,7 @@ def _describe(loss: PathLoss) -> str:
 
 def _correction(loss: PathLoss) -> str:
     if _is_managed(loss):
-        return "Correct that line of the overrides with `pathmesh overrides edit`"
+        return "Correct that line in the output of `pathmesh overrides show`, and save it with `pathmesh overrides set`"
     place = in_sentence(loss.file) if loss.file else "the host's multipath files"
     step = f"Narrow the rule in {place}, or add an exception" if loss.cause == BLACKLIST_RULE else f"Undo that change in {place}"
     return f"{correction_hint(loss.file) or step}. Until then, do not reconfigure or restart multipathd"
