@@ -22,6 +22,7 @@ import apply.files.render
 from scripts.cluster import nodes
 from scripts.cluster.forked import ForkingLauncher
 from scripts.cluster.patience import patient
+from tests.flaky import FlakyFiles
 from tests.folder_times import times_by_folder
 from tests.quick_run import mark_quick_tests
 from tests.support.renders import RENDERS
@@ -71,6 +72,10 @@ settings.register_profile("searching", settings.get_profile("exhaustive"), deran
 settings.load_profile("quick")
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(FlakyFiles())
+
+
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Mark the quick run, and run files with slow tests first. At the end they would run alone while the other cores are idle."""
     mark_quick_tests(items)
@@ -83,12 +88,15 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
+_HOST_START_SECONDS = patient(nodes.START_SECONDS)  # Inside a fixture of all tests, this would make each a real-time test.
+
+
 @pytest.fixture(scope="session", autouse=True)
 def agents_are_forked() -> Iterator[None]:
     """Start the agents of `scripts.cluster.nodes` from a process that has imported them already."""
     with pytest.MonkeyPatch.context() as patch, contextlib.closing(ForkingLauncher.server):
         patch.setattr(nodes, "LAUNCHER_CLASS", ForkingLauncher)
-        patch.setattr("agent.demo.nodes.START_SECONDS", patient(nodes.START_SECONDS))  # the deadline of a simulated host's start
+        patch.setattr("agent.demo.nodes.START_SECONDS", _HOST_START_SECONDS)
         yield
 
 

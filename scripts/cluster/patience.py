@@ -19,8 +19,16 @@ def read_factor(text: str) -> float:
 
 
 _FACTOR = read_factor(os.environ.get(VARIABLE, ""))
+_deadlines = 0
 
 
 def patient(deadline: float) -> float:
     """Return a deadline, in any unit, multiplied by the factor. Do not use it in virtual time, or for a wait that should run out."""
+    global _deadlines
+    _deadlines += 1
     return deadline * _FACTOR
+
+
+def deadlines_so_far() -> int:
+    """Return how many deadlines this process has set. A test that sets one runs in real time (`tests/flaky.py`)."""
+    return _deadlines

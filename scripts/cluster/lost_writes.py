@@ -1,0 +1,17 @@
+"""The failure of a test that has seen a lost or failed write. The gate never repeats such a test, because a second run proves nothing."""
+
+import contextlib
+from collections.abc import Iterator
+
+
+class LostWrite(AssertionError):
+    """An acknowledged change is gone, or a write to a disk has failed or has reached the wrong disk."""
+
+
+@contextlib.contextmanager
+def judging_writes() -> Iterator[None]:
+    """Turn each failed assertion in this context or decorated function into a `LostWrite`."""
+    try:
+        yield
+    except AssertionError as error:
+        raise LostWrite(str(error)) from error
