@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 import structlog
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, Phase, settings
 from hypothesis.internal.constants_ast import Constants
 
 import apply.files.render
@@ -69,6 +69,7 @@ settings.register_profile("quick", max_examples=20, derandomize=True, deadline=N
 settings.register_profile("thorough", settings.get_profile("quick"), max_examples=50)
 settings.register_profile("exhaustive", settings.get_profile("quick"), max_examples=150)
 settings.register_profile("searching", settings.get_profile("exhaustive"), derandomize=False, print_blob=True)
+settings.register_profile("unshrunk", settings.get_profile("quick"), phases=[Phase.explicit, Phase.generate])  # for scripts/mutants
 settings.load_profile("quick")
 
 
