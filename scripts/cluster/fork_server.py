@@ -17,7 +17,15 @@ import socket
 import sys
 from collections.abc import Sequence
 
-PRELOADED = ("agent.cli.root", "agent.cli.commands.node_setup", "agent.main", "alembic.command", "alembic.script")
+PRELOADED = (
+    "agent.cli.root",
+    "agent.cli.commands.node_setup",
+    "agent.cli.commands.simulate",
+    "agent.main",
+    "alembic.command",
+    "alembic.script",
+    "apply.simulated.server",
+)
 MAX_REQUEST_BYTES = 1 << 18
 
 

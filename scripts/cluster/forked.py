@@ -16,7 +16,7 @@ from typing import IO, Any
 
 from agent.demo.nodes import Launcher
 
-FORKED_COMMANDS = frozenset({"agent", "init", "join"})
+FORKED_COMMANDS = frozenset({"agent", "init", "join", "simulate-host"})
 """The commands whose imports are slow. The others start faster in a new interpreter."""
 _ROOT = Path(__file__).parents[2]
 
