@@ -5,6 +5,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -23,15 +24,27 @@ __all__ = ["PATHMESH", "START_SECONDS", "Cluster", "Node", "NotReached", "runnin
 PATHMESH = Path(sys.executable).with_name("pathmesh")
 LAUNCHER_CLASS = demo.Launcher
 """The tests replace this with `ForkingLauncher`. Benchmarks and drills measure an agent's start and memory, so they must not."""
+_PAUSE_FACTOR = 4
+_MAX_PAUSE_SECONDS = 1.0
 _Found = TypeVar("_Found")
 
 
 def wait_for(what: str, look: Callable[[], _Found], seconds: float = 20.0, every: float = 0.05) -> _Found:
     """Poll `look` until it returns a truthy value, and return that value. Raises NotReached after `seconds`, multiplied by the patience.
 
+    The pause after a look is `every`, or longer if the look was slow.
     Use `wait_at_most` in virtual time, and for a wait that may run out in a test that passes.
     """
-    return wait_at_most(what, look, patient(seconds), every)
+
+    def look_and_yield() -> _Found:
+        started = time.monotonic()
+        found = look()
+        if not found:
+            # A look costs the agent or the guest the same processor that the awaited work needs.
+            time.sleep(max(0.0, min(_PAUSE_FACTOR * (time.monotonic() - started), _MAX_PAUSE_SECONDS) - every))
+        return found
+
+    return wait_at_most(what, look_and_yield, patient(seconds), every)
 
 
 @dataclass
