@@ -27,6 +27,8 @@ PORT = 7777
 BOOT_SECONDS = 300.0
 MEMORY_MIB = 320
 """Enough for a guest that runs an agent, the array and LVM. With less, its kernel drops iSCSI connections for lack of memory."""
+_WITHOUT_PREEMPTION = ("chrt", "--batch", "0")
+"""A guest's kernel and its programs wake each other at every system call. If the woken one preempted the other, they would switch twice."""
 _LENGTH = struct.Struct(">I")
 
 
@@ -79,10 +81,10 @@ class Guest:
         taps = self.network.plug(self.number)
         links = [f"vec{net}:transport=tap,ifname={tap},depth=64,gro=1" for net, tap in enumerate(taps)]
         command = [
-            *self.network.inside, str(image.kernel), f"mem={memory_mib}M", f"umid={self.name}", f"uml_dir={self.directory}/uml",
-            f"ubd0={self.directory / 'disk.cow'},{image.disk}", f"root={root}", "rw", "init=/sbin/lab-boot", f"lab.share={self.share}",
-            *self.lab_arguments(multipathd=multipathd), *links, "con=null", "con0=null,fd:1", "quiet", "panic=0",
-            *([f"initrd={early}"] if early else []),
+            *_WITHOUT_PREEMPTION, *self.network.inside, str(image.kernel), f"mem={memory_mib}M", f"umid={self.name}",
+            f"uml_dir={self.directory}/uml", f"ubd0={self.directory / 'disk.cow'},{image.disk}", f"root={root}", "rw",
+            "init=/sbin/lab-boot", f"lab.share={self.share}", *self.lab_arguments(multipathd=multipathd), *links, "con=null",
+            "con0=null,fd:1", "quiet", "panic=0", *([f"initrd={early}"] if early else []),
         ]  # fmt: skip
         (self.directory / "uml").mkdir(exist_ok=True)
         # The guest's memory is a file, which must be on a file system that allows execution.
@@ -147,7 +149,9 @@ class Guest:
     def shutdown(self, seconds: float = 20.0) -> None:
         """Flush the guest's disk and power it off."""
         with contextlib.suppress(OSError, CommandFailed):
-            self.run("sync; busybox poweroff -f", check=False, seconds=5)
+            self.run("sync", check=False, seconds=5)
+            # The delay lets the answer leave the guest. Otherwise this call would wait for its timeout.
+            self.start(["sh", "-c", "sleep 0.2; exec busybox poweroff -f"], "/dev/null")
         deadline = time.monotonic() + seconds
         while self.alive() and time.monotonic() < deadline:
             time.sleep(0.05)
