@@ -79,6 +79,47 @@ def test_each_step_of_the_ordinary_run_is_in_exactly_one_phase():
     assert sorted(step for phase in phases for step in steps("--phase", phase)) == sorted(steps())
 
 
+def test_the_run_before_a_submission_has_the_linters_the_quick_run_the_rest_and_the_browser():
+    expected = [step for phase in ("lint", "quick", "rest", "browser") for step in steps("--phase", phase)]
+    assert sorted(steps("--before-submit")) == sorted(expected)
+
+
+def run_with_stand_ins(directory, output, status=0):
+    """Run the phase `browser` as an ordinary user. Each of its two steps prints `output`, in which $$ differs."""
+    programs = {
+        ".ci/run": (ROOT / ".ci/run").read_text(),
+        ".ci/guest-parts": "",
+        "bin/id": "#!/bin/sh\necho 1000",
+        "scripts/setup": "#!/bin/sh",
+        "scripts/test": f'#!/bin/sh\n[ "$PATHMESH_REPEAT_FLAKY" = 1 ] && echo "{output}" && exit {status}',
+    }
+    for name, text in programs.items():
+        (directory / name).parent.mkdir(exist_ok=True)
+        (directory / name).write_text(text + "\n")
+        (directory / name).chmod(0o755)
+    environment = {"PATH": f"{directory}/bin:/usr/bin:/bin", "PYTHON": sys.executable, "PATHMESH_NTFY": "unused", "TMPDIR": str(directory)}
+    command = [directory / ".ci/run", "--phase", "browser"]
+    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=patient(60), check=False)
+
+
+def test_three_flaky_files_pass_and_are_in_the_summary_with_the_budgets(tmp_path):
+    done = run_with_stand_ins(tmp_path, "FLAKY shared.py passed\nFLAKY $$.py passed")
+    assert done.returncode == 0, done
+    *_, flaky, installation, browser, total = done.stdout.splitlines()
+    assert flaky.startswith("FLAKY ")
+    for name, line in (("installation", installation), ("browser", browser), ("in all", total)):
+        assert re.match(rf".ci/run: {name} +\d+ s of +\d+ s", line)
+
+
+def test_four_flaky_files_fail_although_each_step_has_only_two(tmp_path):
+    done = run_with_stand_ins(tmp_path, "FLAKY a$$.py passed\nFLAKY b$$.py passed")
+    assert done.returncode == 1 and "4 files are flaky" in done.stdout
+
+
+def test_a_failed_step_fails_the_run(tmp_path):
+    assert run_with_stand_ins(tmp_path, "1 failed", status=1).returncode == 1
+
+
 def test_the_times_of_all_stages_add_up_by_folder():
     durations = {"tests/a/b/c/d/test_x.py::test[a/b]": 4, "tests/a/b/c/test_y.py::test": 3, "tests/e/test_z.py::test": 1}
     reports = [SimpleNamespace(nodeid=test, duration=seconds) for test, seconds in durations.items()]

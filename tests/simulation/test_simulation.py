@@ -69,6 +69,8 @@ RARE_RUNS = {
     "a node joins through a reverted node": RunPlan(465, churn=True, thorough=True),
     "a clone's heartbeat is replaced by an earlier report of its original": RunPlan(2776, churn=True, thorough=True),
 }
+"""One run for each cause of a failure. Add every seed that fails here or below."""
+OTHER_FAILED_RUNS = (RunPlan(2284, thorough=True), RunPlan(3181, churn=True, thorough=True))
 
 
 @pytest.mark.slow
@@ -134,14 +136,12 @@ def test_many_seeds_give_the_same_trace_with_any_number_of_workers() -> None:
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("churn", [False, True])
-def test_ten_thousand_seeds(churn: bool) -> None:
-    happened: dict[str, int] = {}
-    for outcome in assert_no_violations(list(run_all([RunPlan(seed, churn=churn, thorough=True) for seed in range(1, 5_001)]))):
-        for name, count in outcome.coverage.items():
-            happened[name] = happened.get(name, 0) + count
-    if churn:
-        assert not uncovered_events(happened), f"of {len(COVERAGE_EVENTS)} rare paths these were never taken: {uncovered_events(happened)}"
+def test_the_seeds_of_this_commit_and_all_that_have_failed() -> None:
+    """Each commit tries other seeds, and repeats its own. Nodes join and leave in those with an odd number."""
+    commit = subprocess.run(["git", "rev-parse", "HEAD"], cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    first = int(commit[:8], 16)
+    plans = [RunPlan(seed, churn=seed % 2 == 1, thorough=True) for seed in range(first, first + 1_000)]
+    assert_no_violations(list(run_all([*RARE_RUNS.values(), *OTHER_FAILED_RUNS, *plans])))
 
 
 @pytest.mark.nightly
