@@ -1,4 +1,4 @@
-"""A launcher that starts agents from the fork server, and the handle of such a process. See `scripts.cluster.fork_server`."""
+"""A launcher that starts agents and commands from the fork server, and the handle of such a process. See `scripts.cluster.fork_server`."""
 
 import contextlib
 import json
@@ -15,9 +15,10 @@ from pathlib import Path
 from typing import IO, Any
 
 from agent.demo.nodes import Launcher
+from scripts.cluster.fork_client import CONNECTION_VARIABLE
 
-FORKED_COMMANDS = frozenset({"agent", "init", "join", "simulate-host"})
-"""The commands whose imports are slow. The others start faster in a new interpreter."""
+_READ_AT_THE_START = ("PYTHON", "LD_", "LANG", "LC_")
+"""The prefixes of the environment variables that take effect only in a new interpreter."""
 _ROOT = Path(__file__).parents[2]
 
 
@@ -61,21 +62,35 @@ class ForkedProcess:
 
 
 class ForkServer:
-    """The client of one fork server, which it starts on first use."""
+    """The client of one fork server, which it starts on first use, unless this process has inherited a connection to one."""
 
-    def __init__(self) -> None:
-        self._environment = dict(os.environ)
+    def __init__(self, environment: Mapping[str, str] = os.environ) -> None:
+        self._environment = dict(environment)
+        self._inherited: socket.socket | None = None
         self._lock = threading.Lock()
         self._running: tuple[subprocess.Popen[bytes], socket.socket] | None = None
 
+    def share(self) -> tuple[dict[str, str], int]:
+        """Return the environment variables and the descriptor that a child process needs for `inherit`."""
+        with self._lock:
+            descriptor = self._connection().fileno()
+        return {CONNECTION_VARIABLE: str(descriptor)}, descriptor
+
+    def inherit(self) -> bool:
+        """Use the server that the parent process has shared, and return whether there is one."""
+        if descriptor := os.environ.pop(CONNECTION_VARIABLE, ""):
+            self._inherited = socket.socket(fileno=int(descriptor))
+        return self._inherited is not None
+
     def can_start(self, env: Mapping[str, str]) -> bool:
         """Return whether a new interpreter would be like the server's. With `PYTHONPATH`, for example, tests run an earlier release."""
-        names = {name for name in (*env, *self._environment) if name.startswith(("PYTHON", "LD_"))}
+        names = {name for name in (*env, *self._environment) if name.startswith(_READ_AT_THE_START)}
         return all(env.get(name) == self._environment.get(name) for name in names)
 
-    def start(self, command: Sequence[str], env: Mapping[str, str], streams: Sequence[IO[bytes]]) -> ForkedProcess:
-        """Start `pathmesh` with this standard input, output and error."""
-        request = json.dumps({"argv": command, "env": dict(env), "cwd": str(Path.cwd())}).encode()
+    def start(self, command: Sequence[str], env: Mapping[str, str], streams: Sequence[IO[bytes]], network: str = "") -> ForkedProcess:
+        """Start `pathmesh` with this standard input, output and error. `network` is the file of a network namespace."""
+        beside = None if self._inherited is None else os.getpid()
+        request = json.dumps({"argv": command, "env": dict(env), "cwd": str(Path.cwd()), "beside": beside, "network": network}).encode()
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         with theirs, self._lock:
             socket.send_fds(self._connection(), [request], [stream.fileno() for stream in (*streams, theirs)])
@@ -85,11 +100,14 @@ class ForkServer:
         """End the server. The processes that it has started continue."""
         if self._running is not None:
             server, connection = self._running
+            connection.shutdown(socket.SHUT_RDWR)  # Child processes may still have copies of the descriptor.
             connection.close()
             server.wait()
         self._running = None
 
     def _connection(self) -> socket.socket:
+        if self._inherited is not None:
+            return self._inherited
         if self._running is None:
             ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
             # Python chooses the buffering of its streams when it starts, so they must be files already, as those of the requests are.
@@ -100,17 +118,20 @@ class ForkServer:
 
 
 class ForkingLauncher(Launcher):
-    """A launcher that forks the slow commands, unless they have a wrapper."""
+    """A launcher that forks all commands, unless they have another wrapper than `ip netns exec`.
+
+    A forked process skips `before_exec`, and is killed when this process ends.
+    """
 
     server = ForkServer()
 
     def run(self, arguments: Sequence[str], stdin: str | None, seconds: float) -> "subprocess.CompletedProcess[str]":
-        if not self._can_fork(arguments, self.environment):
+        if not self.server.can_start(self.environment):
             return super().run(arguments, stdin, seconds)
         with tempfile.TemporaryFile() as source, tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as err:
             source.write((stdin or "").encode())
             source.seek(0)
-            process = self.server.start([*self.program, *arguments], self.environment, (source, out, err))
+            process = self.server.start([*self.program, *map(os.fspath, arguments)], self.environment, (source, out, err))
             try:
                 status = process.wait(seconds)
             finally:
@@ -122,12 +143,8 @@ class ForkingLauncher(Launcher):
 
     def start(self, arguments: Sequence[str], log: IO[bytes], env: Mapping[str, str], prefix: Sequence[str]) -> Any:
         environment = {**self.environment, **env}
-        if prefix or not self._can_fork(arguments, environment):
+        network = f"/run/netns/{prefix[-1]}" if tuple(prefix[:-1]) == ("ip", "netns", "exec") else ""
+        if (prefix and not network) or not self.server.can_start(environment):
             return super().start(arguments, log, env, prefix)
         with Path(os.devnull).open("rb") as nothing:
-            return self.server.start([*self.program, *arguments], environment, (nothing, log, log))
-
-    def _can_fork(self, arguments: Sequence[str], environment: Mapping[str, str]) -> bool:
-        # Nodes pass global options with one value each, and then the command.
-        command = next((word for word in arguments[::2] if not word.startswith("-")), "")
-        return command in FORKED_COMMANDS and self.server.can_start(environment)
+            return self.server.start([*self.program, *arguments], environment, (nothing, log, log), network)

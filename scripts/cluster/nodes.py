@@ -23,7 +23,7 @@ __all__ = ["PATHMESH", "START_SECONDS", "Cluster", "Node", "NotReached", "runnin
 
 PATHMESH = Path(sys.executable).with_name("pathmesh")
 LAUNCHER_CLASS = demo.Launcher
-"""The tests replace this with `ForkingLauncher`. Benchmarks and drills measure an agent's start and memory, so they must not."""
+"""The tests and a sample of the drills replace this with `ForkingLauncher`. Benchmarks measure an agent's start, so they must not."""
 _PAUSE_FACTOR = 4
 _MAX_PAUSE_SECONDS = 1.0
 _Found = TypeVar("_Found")
