@@ -5,7 +5,10 @@ import json
 import os
 import re
 import shutil
+import socket
 import subprocess
+import sys
+import tempfile
 import threading
 from collections.abc import Iterator
 from email.message import Message
@@ -31,7 +34,7 @@ URLS = {
     ),
     "teams-connector": "msteams://team/s3cret01-0000@s3cret02-0000/abcdef0123456789abcdef0123456789/s3cret03-0000",
 }
-"""Use these only with `redirected_worker`, which sends their requests to the mocks."""
+"""Use these only with a redirected worker, which sends their requests to the mocks."""
 
 _TEAMS_MAX_BYTES = 28_000
 _REDIRECT = """
@@ -52,13 +55,66 @@ def redirected(adapter, request, send=HTTPAdapter.send, **options):
 sys.path[:0] = sys.argv[3:]
 sys.addaudithook(loopback_only)
 HTTPAdapter.send = redirected
+"""
+_RUN_WORKER = """
 runpy.run_path(sys.argv[1], run_name="__main__")
 """
+_FORK_WORKERS = """
+import os, signal, socket
+import apprise
+
+apprise.Apprise.instantiate("json://127.0.0.1")  # this loads all services
+signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+listener = socket.socket(fileno=os.dup(0))
+listener.settimeout(3600)  # in case the tests are killed
+while (connection := listener.accept()[0]) and os.fork():
+    connection.close()
+port, streams, _, _ = socket.recv_fds(connection, 16, 3)
+sys.argv[2] = port.decode()
+for number, stream in enumerate(streams):
+    os.dup2(stream, number)
+"""
+_EXIT = """
+sys.stdout.flush()
+os._exit(0)
+"""
+_ASK_FOR_FORK = """
+import socket, sys
+
+with socket.socket(socket.AF_UNIX) as server:
+    server.connect(sys.argv[1])
+    socket.send_fds(server, [sys.argv[2].encode()], [0, 1, 2])
+    server.recv(1)  # until the worker has exited
+"""
+_WORKER = client.__file__.replace("client.py", "worker.py")
 
 
 def redirected_worker(python: str, port: int, *import_paths: str) -> tuple[str, ...]:
     """Return a command for the real worker that sends every request to the mocks on this port and cannot reach another host."""
-    return (python, "-I", "-c", _REDIRECT, client.__file__.replace("client.py", "worker.py"), str(port), *import_paths)
+    return (python, "-I", "-c", _REDIRECT + _RUN_WORKER, _WORKER, str(port), *import_paths)
+
+
+class ForkedWorkers(contextlib.ExitStack):
+    """Redirected workers that are forked from a process which has loaded Apprise. A new process needs a second for that."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._addresses: dict[tuple[str, ...], str] = {}
+
+    def command(self, python: str, port: int, *import_paths: str) -> tuple[str, ...]:
+        """Return the equivalent of `redirected_worker`."""
+        version = (python, *import_paths)
+        if version not in self._addresses:
+            self._addresses[version] = self._start_server(*version)
+        return (sys.executable, "-I", "-S", "-c", _ASK_FOR_FORK, self._addresses[version], str(port))
+
+    def _start_server(self, python: str, *import_paths: str) -> str:
+        address = f"{self.enter_context(tempfile.TemporaryDirectory())}/workers"
+        script = _REDIRECT + _FORK_WORKERS + _RUN_WORKER + _EXIT
+        with socket.create_server(address, family=socket.AF_UNIX) as listener:
+            server = self.enter_context(subprocess.Popen([python, "-I", "-c", script, _WORKER, "", *import_paths], stdin=listener))
+        self.callback(server.kill)
+        return address
 
 
 MENTIONS = {

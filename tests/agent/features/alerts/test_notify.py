@@ -7,7 +7,7 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -32,18 +32,30 @@ from scripts.cluster.nodes import Cluster, Node, wait_for
 from scripts.cluster.patience import patient
 from store.codes.finding import Subject, finding
 from store.codes.maps import ALL_PATHS_FAILED, MAP_DIFFERS, PATH_FAILED
-from tests.agent.features.alerts.receivers import MENTIONS, URLS, Services, mock_services, ntfy_server, redirected_worker
+from tests.agent.features.alerts.receivers import MENTIONS, URLS, ForkedWorkers, Services, mock_services, ntfy_server, redirected_worker
 from tests.support.nodes import make_settings
 
 MARKUP = "@everyone <!channel> <at>a</at> [b](http://c) *d* _e_ ~f~ `g` &lt; #h"
 SECONDS = 120
 DEBIAN_APPRISE = Path("/usr/lib/python3/dist-packages/apprise")
+WorkerCommand = Callable[..., tuple[str, ...]]
+
+
+@pytest.fixture(scope="module")
+def forked_workers() -> Iterator[ForkedWorkers]:
+    with ForkedWorkers() as workers:
+        yield workers
 
 
 @pytest.fixture
-def services(monkeypatch: pytest.MonkeyPatch) -> Iterator[Services]:
+def worker_command(forked_workers: ForkedWorkers) -> WorkerCommand:
+    return forked_workers.command
+
+
+@pytest.fixture
+def services(monkeypatch: pytest.MonkeyPatch, worker_command: WorkerCommand) -> Iterator[Services]:
     with mock_services() as server:
-        monkeypatch.setattr(client, "WORKER_COMMAND", redirected_worker(sys.executable, server.server_port))
+        monkeypatch.setattr(client, "WORKER_COMMAND", worker_command(sys.executable, server.server_port))
         yield server
 
 
@@ -147,22 +159,23 @@ def debian_13_apprise(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 @pytest.fixture(params=["locked", "debian", "debian-13"])
-def teams(request: pytest.FixtureRequest, services: Services, monkeypatch: pytest.MonkeyPatch) -> str:
+def teams(request: pytest.FixtureRequest, services: Services, monkeypatch: pytest.MonkeyPatch, worker_command: WorkerCommand) -> str:
     """Select the version of Apprise. Return the kind of Teams webhook that it supports."""
     if request.param == "locked":
         return "teams"
     if request.param == "debian-13":
-        worker = redirected_worker(sys.executable, services.server_port, request.getfixturevalue("debian_13_apprise"))
+        worker = worker_command(sys.executable, services.server_port, request.getfixturevalue("debian_13_apprise"))
         monkeypatch.setattr(client, "WORKER_COMMAND", worker)
         return "teams-connector"
     if not DEBIAN_APPRISE.exists():
         assert os.environ.get("PATHMESH_REQUIRE_TOOLS") != "1", "the Debian package apprise is not installed"
         pytest.skip("the Debian package apprise is not installed")
-    monkeypatch.setattr(client, "WORKER_COMMAND", redirected_worker("/usr/bin/python3", services.server_port))
+    monkeypatch.setattr(client, "WORKER_COMMAND", worker_command("/usr/bin/python3", services.server_port))
     return "teams-connector"
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("worker_command", [redirected_worker], ids=["new process"])
 def test_the_check_reports_an_apprise_that_is_too_old_for_teams(teams: str, tmp_path: Path) -> None:
     issues = asyncio.run(client.check_notify_file(url_file(tmp_path, URLS["teams"])))
     assert ["Teams needs 1.13" in issue.hint for issue in issues] == ([] if teams == "teams" else [True])
