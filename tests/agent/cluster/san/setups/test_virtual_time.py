@@ -5,6 +5,7 @@ import math
 
 from sqlalchemy import text
 
+from gossip.wire.ed25519 import Signer, verify_signature
 from store.database.reader import DatabaseReader
 from tests.agent.cluster.san.setups.nodes import virtual_nodes
 from tests.agent.cluster.san.setups.virtual_time import virtual_loop
@@ -46,3 +47,14 @@ def test_each_virtual_cluster_has_the_same_identities_and_the_same_random_choice
 
     first = drawn_values()
     assert drawn_values() == first and len(set(first)) == 5
+
+
+def test_a_signature_is_valid_only_for_its_key_and_its_data():
+    signer, other = Signer(bytes(32)), Signer(b"\1" * 32)
+    earlier = signer.sign(b"earlier")
+    with virtual_loop():
+        signature = signer.sign(b"data")
+        assert verify_signature(signer.public, b"data", signature) and verify_signature(signer.public, b"earlier", earlier)
+        assert not verify_signature(other.public, b"data", signature)
+        assert not verify_signature(signer.public, b"date", signature)
+        assert not verify_signature(signer.public, b"data", earlier)

@@ -7,13 +7,14 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from types import FunctionType
+from types import FunctionType, ModuleType
 from typing import Any
 from unittest.mock import patch
 
 from apply.host.run_command import HostProgramRunner, ProgramOutput
 from store.database.reader import DatabaseReader
 from store.threads import WorkerThread, start_daemon
+from tests.agent.cluster.san.setups.shortcuts import shortcuts
 
 _active: list["_JumpingSelector"] = []
 _SHORTEST_DELAY = 1e-8
@@ -81,12 +82,30 @@ _CLOCKS = {
 }
 
 
+def _constructors_with_clocks(module: ModuleType) -> list[FunctionType]:
+    """Return the module's constructors that have a real clock as a default argument."""
+    clocks, constructors = set(map(id, _CLOCKS)), []
+    for value in vars(module).values():
+        is_own_class = isinstance(value, type) and value.__module__ == module.__name__
+        if not is_own_class or not isinstance(constructor := value.__init__, FunctionType):
+            continue
+        defaults = (*(constructor.__defaults__ or ()), *(constructor.__kwdefaults__ or {}).values())
+        if not clocks.isdisjoint(map(id, defaults)):
+            constructors.append(constructor)
+    return constructors
+
+
+def _product_modules() -> list[ModuleType]:
+    return [module for name, module in list(sys.modules.items()) if name.startswith(("agent.", "apply."))]
+
+
+_SCANNED = {module: _constructors_with_clocks(module) for module in _product_modules()}
+"""Saves each loop 20 ms. Modules that are imported later are not added, because a test may have patched their classes by then."""
+
+
 def _constructors() -> Iterator[FunctionType]:
-    for name, module in list(sys.modules.items()):
-        if name.startswith(("agent.", "apply.")):
-            for value in vars(module).values():
-                if isinstance(value, type) and value.__module__ == name and isinstance(value.__init__, FunctionType):
-                    yield value.__init__
+    for module in _product_modules():
+        yield from _SCANNED[module] if module in _SCANNED else _constructors_with_clocks(module)
 
 
 def _replaced(default: Any) -> Any:
@@ -108,6 +127,7 @@ def virtual_loop() -> Iterator[asyncio.AbstractEventLoop]:
         stack.enter_context(patch.object(DatabaseReader, "_execute", _run_query_inline))
         stack.enter_context(patch("agent.base.access.usernames.start_daemon", lambda _name, look_up, *arguments: look_up(*arguments)))
         stack.enter_context(patch("apply.host.confinement.runner.needs_launcher", return_value=False))
+        stack.enter_context(shortcuts())
         _active.append(_JumpingSelector())
         stack.callback(_active.clear)
         yield stack.enter_context(asyncio.Runner(loop_factory=lambda: _Loop(_active[0]))).get_loop()
