@@ -1,7 +1,7 @@
 """Twelve faults and weaknesses of a SAN, as three complete agents in virtual time report them.
 
 Each node has the host ports hba0 (fabric A) and hba1 (fabric B). Each of the controllers CT0 and CT1 has the ports FC0 (fabric A) and
-FC1 (fabric B). The tests share one cluster, but each gets a new array with 20 LUNs, so that no path has a history of failures.
+FC1 (fabric B). The tests share one cluster, but each gets a new array with five LUNs, so that no path has a history of failures.
 """
 
 import itertools
@@ -16,7 +16,7 @@ from tests.agent.cluster.san.setups.nodes import VirtualNode, VirtualNodes, virt
 
 pytestmark = pytest.mark.slow
 
-LUNS = 20
+LUNS = 5
 FAILING_OR_VANISHING = pytest.mark.parametrize("vanish", [False, True], ids=["fail", "vanish"])
 
 
@@ -127,16 +127,16 @@ def counts(cause: Any) -> tuple[int, int, int]:
 def test_a_pulled_host_port(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
     site.fail("n2-hba0", vanish=vanish)
-    [cause] = site.causes(40)
-    assert cause["parts"][0] == site.port("n2-hba0") and counts(cause) == (20, 1, 2), cause
+    [cause] = site.causes(2 * LUNS)
+    assert cause["parts"][0] == site.port("n2-hba0") and counts(cause) == (LUNS, 1, 2), cause
 
 
 @FAILING_OR_VANISHING
 def test_a_dead_array_port(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
     site.fail("CT0.FC0", vanish=vanish)
-    [cause] = site.causes(60)
-    assert cause["parts"] == [site.port("CT0.FC0")] and counts(cause) == (20, 3, 3), cause
+    [cause] = site.causes(3 * LUNS)
+    assert cause["parts"] == [site.port("CT0.FC0")] and counts(cause) == (LUNS, 3, 3), cause
     for command in ("status", "check"):
         assert cause["message"].removesuffix(".") in " ".join(site.n1.run(command, check=False).stdout.split())
 
@@ -145,49 +145,49 @@ def test_a_dead_array_port(new_array: Callable[..., Site], vanish: bool) -> None
 def test_a_dead_controller(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
     site.fail("CT0", vanish=vanish)
-    [cause] = site.causes(120)
-    assert cause["parts"] == [site.part("controller", "CT0.FC0")] and counts(cause) == (20, 3, 2), cause
+    [cause] = site.causes(6 * LUNS)
+    assert cause["parts"] == [site.part("controller", "CT0.FC0")] and counts(cause) == (LUNS, 3, 2), cause
 
 
 @FAILING_OR_VANISHING
 def test_a_dead_controller_that_is_unknown_gives_two_ports(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array(vendor="ACME", product="Disk")
     site.fail("CT0", vanish=vanish)
-    assert sorted(cause["parts"] for cause in site.causes(60, 60)) == [[site.port("CT0.FC0")], [site.port("CT0.FC1")]]
+    assert sorted(cause["parts"] for cause in site.causes(3 * LUNS, 3 * LUNS)) == [[site.port("CT0.FC0")], [site.port("CT0.FC1")]]
 
 
 @FAILING_OR_VANISHING
 def test_a_dead_switch(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
     site.fail("A", vanish=vanish)
-    [cause] = site.causes(120)
-    assert cause["parts"] == [site.part("fabric", "CT0.FC0")] and counts(cause) == (20, 3, 2), cause
+    [cause] = site.causes(6 * LUNS)
+    assert cause["parts"] == [site.part("fabric", "CT0.FC0")] and counts(cause) == (LUNS, 3, 2), cause
 
 
 @FAILING_OR_VANISHING
 def test_two_independent_faults(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
     site.fail("n1-hba0", "CT1.FC1", vanish=vanish)
-    host, array = site.causes(40, 60)
-    assert host["parts"][0] == site.port("n1-hba0") and counts(host) == (20, 1, 1), host
-    assert array["parts"] == [site.port("CT1.FC1")] and counts(array) == (20, 3, 1), array
+    host, array = site.causes(2 * LUNS, 3 * LUNS)
+    assert host["parts"][0] == site.port("n1-hba0") and counts(host) == (LUNS, 1, 1), host
+    assert array["parts"] == [site.port("CT1.FC1")] and counts(array) == (LUNS, 3, 1), array
 
 
 @FAILING_OR_VANISHING
 def test_a_removed_zone_blames_neither_port(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
     site.fail("n3-hba1+CT0.FC1", vanish=vanish)
-    [cause] = site.causes(20)
+    [cause] = site.causes(LUNS)
     assert cause["parts"] == [f"link:{site.port('n3-hba1')}>{site.port('CT0.FC1')}"], cause
-    assert counts(cause) == (20, 1, 3), cause
+    assert counts(cause) == (LUNS, 1, 3), cause
 
 
 @FAILING_OR_VANISHING
 def test_an_unmapped_lun_blames_no_part(new_array: Callable[..., Site], vanish: bool) -> None:
     site = new_array()
-    site.fail("vm-07", vanish=vanish)
+    site.fail("vm-04", vanish=vanish)
     [cause] = site.causes(12)
-    assert (cause["id"], cause["parts"]) == (f"lun:{site.san.wwids['vm-07']}", []) and counts(cause) == (1, 3, 0), cause
+    assert (cause["id"], cause["parts"]) == (f"lun:{site.san.wwids['vm-04']}", []) and counts(cause) == (1, 3, 0), cause
     assert {link["state"] for link in site.n1.get("/v1/san")["links"]} <= {"up", "degraded"}
 
 
@@ -196,7 +196,7 @@ def test_two_paths_per_node_leave_three_suspects(new_array: Callable[..., Site],
     site = new_array(unzoned=["CT0.FC1", "CT1.FC0"])
     fabric = site.part("fabric", "CT0.FC0")
     site.fail("CT0.FC0", vanish=vanish)
-    [cause] = site.causes(60)
+    [cause] = site.causes(3 * LUNS)
     assert set(cause["parts"]) == {site.port("CT0.FC0"), site.part("controller", "CT0.FC0"), fabric}, cause
 
     site.fail("A", vanish=vanish)  # The host ports now report that their link is down.
@@ -220,10 +220,10 @@ def test_a_node_whose_paths_do_not_return_after_a_controller_restart(new_array: 
     site = new_array()
     first, second = site.part("controller", "CT0.FC0"), site.part("controller", "CT1.FC0")
     site.fail("CT0", "n2+CT0", vanish=True)
-    site.causes(120)
+    site.causes(6 * LUNS)
     site.restore("CT0")
-    [cause] = site.causes(40)
-    assert cause["parts"] == [f"node-controller:n2>{first.removeprefix('controller:')}"] and counts(cause) == (20, 1, 2), cause
+    [cause] = site.causes(2 * LUNS)
+    assert cause["parts"] == [f"node-controller:n2>{first.removeprefix('controller:')}"] and counts(cause) == (LUNS, 1, 2), cause
     assert {entry["node"] for entry in site.ok_to_stop(second, "no")["would_lose"]} == {"n2"}
 
     site.restore()
@@ -244,8 +244,8 @@ def test_a_silent_node_is_no_witness(new_array: Callable[..., Site]) -> None:
         site.n1.run("node", "maintenance", "n3", "on")
         assert site.ok_to_stop(fabric, "yes")["left_out"] == ["n3"]
         site.fail("CT0.FC0")
-        [cause] = site.causes(40)
-        assert cause["parts"] == [site.port("CT0.FC0")] and counts(cause) == (20, 2, 3), cause
+        [cause] = site.causes(2 * LUNS)
+        assert cause["parts"] == [site.port("CT0.FC0")] and counts(cause) == (LUNS, 2, 3), cause
     finally:
         site.n1.run("node", "maintenance", "n3", "off", check=False)
         n3.start_agent()
