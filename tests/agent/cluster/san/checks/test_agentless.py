@@ -3,6 +3,7 @@
 import pytest
 
 from agent.cluster.san.labels import PortLabel
+from apply.cells.ports import ArrayPort
 from apply.config.agentless_nodes import AgentlessNode, AgentlessNodes, StorageUse
 from tests.agent.cluster.san.questions import ask, one_node, working
 from tests.agent.cluster.san.scenarios import scenario
@@ -57,3 +58,20 @@ def test_an_unnamed_agent_can_account_for_one_node_only():
     assert verdict.answer == "yes" and any("pve9" in omission.message for omission in verdict.not_checked)
     assert ask(scenario(), "C0", agentless=nodes("pve8", "pve9", agents=("n2",))).answer == "unknown"
     assert ask(scenario(), "C0", agentless=nodes("pve8", "pve9", agents=("n2",)), ignored_nodes=["pve8"]).answer == "yes"
+
+
+def test_a_storage_on_unknown_luns_does_not_use_the_port_of_another_host():
+    site = scenario(1, 1).report("n1", "h1").report("n1", "h2")
+    assert [ask(site, part, agentless=nodes("pve9")).answer for part in ("n1/h1", "C0")] == ["yes", "unknown"]
+
+
+def test_a_path_to_an_unknown_port_may_lead_to_any_array_whatever_its_node_reports():
+    ports = [ArrayPort(FC[0], "PURE", "FlashArray"), ArrayPort("", "NETAPP", "LUN")]
+    san = one_node(working(("fc:0x1", FC[0])), working(("fc:0x2", "")), ports=ports)
+    assert is_named(ask(san, FC[0], agentless=nodes("pve9", luns=["lun1"])))
+
+
+@pytest.mark.parametrize(("agents", "is_offered"), [((), True), (("n2",), False)])
+def test_restricting_a_storage_is_offered_only_if_the_node_is_known_to_have_no_agent(agents, is_offered):
+    verdict = ask(scenario(1, 1), "C0", agentless=nodes("pve8", "pve9", agents=agents))
+    assert ["pvesm set vm --nodes n1" in reason for reason in verdict.reasons] == [is_offered] * 2

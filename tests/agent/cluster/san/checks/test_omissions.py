@@ -66,6 +66,11 @@ def test_a_storage_without_host_paths(portal, exposed, safe):
     assert [ask(site, part, pathless=pathless).answer for part in safe] == ["yes"] * len(safe)
 
 
+def test_a_lun_with_a_host_port_is_not_left_out_although_it_is_reported_as_local():
+    san = with_luns([LocalLun("raid", internal=True)], raid=working(("fc:9", "")))
+    assert_unknown(ask(san, "C0"), "the array port is unknown")
+
+
 def test_paths_beyond_the_limit_give_neither_yes_nor_no():
     san = with_luns(wide=map_pattern(map_cell("wide", paths={"visible": 64})))
     assert_unknown(ask(san, "array@5001438000000001"), "more paths to LUN wide")

@@ -5,7 +5,7 @@ import pytest
 from agent.cluster.san.checks.last_paths import find_last_paths
 from agent.cluster.san.checks.ok_to_stop import check_stop
 from agent.cluster.san.checks.question import NodeAges, Question
-from agent.cluster.san.paths import PathState
+from agent.cluster.san.paths import InUse, PathState
 from agent.features.audit.san.weaknesses import audit
 from tests.agent.cluster.san.scenarios import FOUR_PATHS, TWO_PATHS, scenario
 
@@ -70,3 +70,10 @@ def test_the_only_way_to_the_active_gateway_is_a_weakness_whose_acceptance_survi
     stored = {item.keys[0]: item.acceptance("intended") for item in before}
     after = audit(gateways(TWO_PATHS, standby="a0").san()).weaknesses
     assert [item.accepted_reason(stored) for item in after] == ["intended"] * 2
+
+
+def test_a_port_that_is_down_is_irrelevant_if_the_answer_needs_no_takeover():
+    site = gateways(FOUR_PATHS, controllers=False).describe(vendor="ACME").set(PathState.FAILED, target="b0")
+    assert ask(site, "a1 b1").answer == "yes"
+    site.set(PathState.FAILED, target="a0").in_use = InUse.NO
+    assert ask(site, "a1").answer == "yes"
