@@ -22,6 +22,7 @@ from apply.cells.ports import ArrayPort, PortFacts
 from store.errors import UsageError
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import Freshness
+from store.replica.feature_level import SAN_LEVEL
 from tests.agent.cluster.san.questions import C0, C1, ask, assert_unknown, one_node, working
 from tests.agent.cluster.san.scenarios import FOUR_PATHS, TWO_PATHS, Path, Scenario, scenario
 
@@ -155,6 +156,12 @@ def test_a_partly_labelled_controller() -> None:
     assert ask(site, "a0").answer == "yes"
     assert_unknown(ask(site, "C0"), "the controller of array port b0 is unknown")
     assert ask(site.label_all(), "C0").answer == "yes"
+
+
+def test_a_step_that_needs_a_higher_feature_level_comes_with_the_command_to_raise_it() -> None:
+    site = scenario(1, 1, fabrics=False)
+    assert_unknown(ask(site, "fabric@a0", level=SAN_LEVEL - 1), f"pathmesh cluster level --raise {SAN_LEVEL}")
+    assert {cause.code for cause in ask(site, "fabric@a0", level=SAN_LEVEL).causes} == {"fabric-unknown"}
 
 
 def test_a_mistyped_label_is_no_second_controller_or_fabric() -> None:
