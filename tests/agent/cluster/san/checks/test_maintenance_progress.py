@@ -1,9 +1,10 @@
 """The states of a part in maintenance, and the LUNs whose last paths lead through such parts."""
 
 from agent.cluster.san.checks.last_paths import find_last_paths
-from agent.cluster.san.checks.maintenance_progress import Phase, Restart, Window, advance
+from agent.cluster.san.checks.maintenance_progress import Phase, Restart, Window, advance, with_return_time
 from agent.cluster.san.graph import San
 from agent.cluster.san.paths import InUse, PathState
+from tests.agent.cluster.san.questions import one_node, working
 from tests.agent.cluster.san.scenarios import Scenario, scenario
 from tests.agent.cluster.san.unlisted_paths import truncated, with_disk
 
@@ -57,3 +58,28 @@ def test_unused_unlisted_and_standby_paths_and_a_whole_array_raise_no_error() ->
     site.in_use = InUse.NO
     assert endangered(site.san(), "C0") == endangered(scenario().set(PathState.STANDBY, target=C1).san(), "C0") == []
     assert endangered(scenario().remove(target=C1).san(), "C0") == []
+
+
+def test_only_current_paths_of_members_can_be_last_paths() -> None:
+    assert endangered(scenario().silence("n1").node("n2", left=True).san(), "C0", "C1") == ["n3"]
+    for known, nodes in ((True, ["n1"]), (False, [])):
+        assert endangered(one_node(working(("fc:1", "fc:a"), ("fc:2", "fc:b"), known=known)), "n1/fc:1", "n1/fc:2") == nodes
+
+
+def test_a_disk_without_a_map_has_a_last_path_only_if_its_use_is_confirmed() -> None:
+    assert endangered(with_disk(scenario(), in_use=InUse.UNKNOWN), "C0") == []
+
+
+def test_the_only_host_port_to_an_array_is_no_planned_outage_of_the_array() -> None:
+    assert endangered(scenario(nodes=1).remove(host="h2").san(), "n1/h1") == ["n1"]
+
+
+def test_a_second_outage_does_not_undo_a_return() -> None:
+    down = scenario().set(FAILED, target=C0)
+    assert after(down, scenario(), down)[WINDOW].phase is Phase.RETURNED
+
+
+def test_the_time_of_a_return_is_set_once_and_is_never_in_the_future() -> None:
+    assert with_return_time(Restart(Phase.DOWN), 500) == Restart(Phase.DOWN)
+    returned = with_return_time(Restart(Phase.RETURNED), 500)
+    assert [with_return_time(returned, now).returned_at for now in (600, 400)] == [500, 400]
