@@ -10,7 +10,6 @@ from agent.demo.setups.catalogue import SETUPS
 from tests.agent.cluster.problems.two_agents import allow_repeated_failures, problems, running
 from tests.agent.cluster.san.setups.admin import Admin, targets, true_labels
 from tests.agent.cluster.san.setups.cluster import POLL_SECONDS
-from tests.agent.cluster.san.setups.hosts import User
 from tests.agent.features.incidents.night import running_night
 
 pytestmark = pytest.mark.slow
@@ -117,17 +116,6 @@ def test_an_old_id_is_explained():
         assert night.json("status", problem["id"])["wwid"] == night.hosts.wwids[LUN]
         night.fail("CT0.FC0")
         assert night.json("status", problem["id"])["id"] == problem["id"], "only a current problem precedes a LUN of that name"
-
-
-def test_a_warning_against_restoring_the_paths_leads_the_problem():
-    with running(users={"n2": {1: User("mount")}}) as night:
-        night.hosts.unmapped.append(LUN)
-        night.hosts.write()
-        night.cluster.wait(30)
-        night.cluster.run("lun", "retire", LUN, "--dead", "--yes", "--no-wait")
-        night.cluster.wait(60)
-        [problem] = problems(night)
-        assert problem["code"].startswith("retire-") and problem["severity"] == "error" and "mapped" not in problem["hint"]
 
 
 def test_a_port_in_maintenance_stays_planned_while_a_lun_is_dead():

@@ -13,7 +13,7 @@ from store.codes.advice import Advice
 from store.codes.entry import Code, CodeEntry, Severity
 from store.codes.finding import Subject, finding
 from store.codes.table import _TABLE_POSITIONS, CODE_TABLE, CONDITIONS
-from tests.agent.cluster.problems.two_agents import running
+from tests.agent.cluster.problems.two_agents import problems, running
 from tests.agent.cluster.san.setups.hosts import User
 from tests.agent.problems_of import alert_collector
 
@@ -62,13 +62,15 @@ def test_a_guest_on_a_node_in_maintenance_has_the_state_of_its_problems():
         assert (guest["state"], [item["code"] for item in guest["findings"]]) == ("failed", ["io-failing"])
 
 
-def test_a_retirement_that_waits_for_the_users_of_a_dead_lun():
+def test_a_retirement_that_waits_for_the_users_of_a_dead_lun_leads_the_problem():
     with running(users={"n2": {1: User("mount")}}) as night:
         night.hosts.unmapped.append(LUN)
         night.hosts.write()
         night.cluster.wait(30)
         night.cluster.run("lun", "retire", LUN, "--dead", "--yes", "--no-wait")
         night.cluster.wait(60)
+        [problem] = problems(night)
+        assert problem["code"].startswith("retire-") and problem["severity"] == "error" and "mapped" not in problem["hint"]
         hints = problems_everywhere(night)
         assert any(code.startswith("retire-") for code in hints) and not any("rescan" in hint for hint in hints.values())
         assert not any(incident["code"].startswith("retire-") for incident in night.incidents())

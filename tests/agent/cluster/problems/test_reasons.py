@@ -98,22 +98,20 @@ def test_no_interface_suspects_a_cable_that_the_evidence_rules_out():
             night.restore()
 
 
-def test_requests_that_are_too_large_explain_a_flapping_port():
-    with running(iscsi=True, fault="small-requests") as night:
-        for _ in range(FLAP_FAILURES + 1):
-            night.fail("n2+CT0.ETH0", seconds=POLL_SECONDS)
-            night.restore(seconds=2 * POLL_SECONDS)
-        problem = only_problem(night)
-        assert [(path["state"], path["reason"], path["luns"]) for path in problem["paths"]] == [("flapping", "requests-too-large", 3)]
-        assert "`echo 1280 | tee /sys/class/scsi_device/0:0:0:1/device/block/sda/queue/max_sectors_kb`" in problem["hint"]
-
-
-def test_a_small_request_limit_is_named_from_the_first_failure():
+def test_requests_that_are_too_large_are_named_from_the_first_failure_and_explain_a_flapping_port():
     with running(iscsi=True, fault="small-requests") as night:
         night.fail("n2+CT0.ETH0", seconds=2 * POLL_SECONDS)
         problem = only_problem(night)
         assert problem["reason"] is None and "requests are too large" in problem["hint"]
         assert "cable" not in night.cluster.run("status", problem["id"], check=False).stdout
+        night.restore(seconds=2 * POLL_SECONDS)
+
+        for _ in range(FLAP_FAILURES):
+            night.fail("n2+CT0.ETH0", seconds=POLL_SECONDS)
+            night.restore(seconds=2 * POLL_SECONDS)
+        problem = only_problem(night)
+        assert [(path["state"], path["reason"], path["luns"]) for path in problem["paths"]] == [("flapping", "requests-too-large", 3)]
+        assert "`echo 1280 | tee /sys/class/scsi_device/0:0:0:1/device/block/sda/queue/max_sectors_kb`" in problem["hint"]
 
 
 def test_a_failed_path_whose_session_is_logged_in_gets_what_is_known():
