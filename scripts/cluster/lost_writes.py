@@ -10,8 +10,11 @@ class LostWrite(AssertionError):
 
 @contextlib.contextmanager
 def judging_writes() -> Iterator[None]:
-    """Turn each failed assertion in this context or decorated function into a `LostWrite`."""
+    """Turn each failed assertion in this context or decorated function into a `LostWrite`.
+
+    A `KeyError` counts too, because a node answers the request for a lost section or option with one.
+    """
     try:
         yield
-    except AssertionError as error:
+    except (AssertionError, KeyError) as error:
         raise LostWrite(str(error)) from error

@@ -48,14 +48,14 @@ def managed_files(node: Node) -> list[str]:
     return sorted(path.name for path in (node.etc / "conf.d").glob("*pathmesh*"))
 
 
-def test_a_dry_run_does_not_leave_the_cluster(cluster: list[Node]) -> None:
+def leave_in_a_dry_run(cluster: list[Node]) -> None:
     third = cluster[2]
     done = third.run("leave", "--purge", "--dry-run")
     assert "nothing was written" in done.stderr
     assert states(third) == {"n1": "joined", "n2": "joined", "n3": "joined"} and managed_files(third)
 
 
-def test_an_observer_leaves_and_cleans_up_its_host(cluster: list[Node]) -> None:
+def leave_as_an_observer_and_clean_up(cluster: list[Node]) -> None:
     first, second, third = cluster[:3]
     done = third.run("leave", "--purge", "--reason", "sold")
     assert "n3 has left the cluster (received by " in done.stderr and not managed_files(third)
@@ -76,7 +76,7 @@ def test_an_observer_leaves_and_cleans_up_its_host(cluster: list[Node]) -> None:
     assert again.status == 200 and again.json["known_by"], "asked twice it has left once"
 
 
-def test_a_node_that_left_stays_passive_after_a_restart(cluster: list[Node]) -> None:
+def restart_and_stay_passive(cluster: list[Node]) -> None:
     first, _, third = cluster[:3]
     assert third.stop() == 0
     third.start_agent(wait=False)
@@ -91,7 +91,7 @@ def test_a_node_that_left_stays_passive_after_a_restart(cluster: list[Node]) -> 
     assert "Traceback" not in third.log("agent")
 
 
-def test_the_name_of_a_node_that_left_can_be_reused(cluster: list[Node]) -> None:
+def reuse_the_name(cluster: list[Node]) -> None:
     first, second, _, fourth = cluster
     before = {m["name"]: m["actor"] for m in first.get("/v1/members")["members"]}["n3"]
     token = json.loads(first.run("token", "create", "--json").stdout)["token"]
@@ -102,7 +102,7 @@ def test_the_name_of_a_node_that_left_can_be_reused(cluster: list[Node]) -> None
         assert {m["name"]: m["actor"] for m in node.get("/v1/members")["members"]}["n3"] != before
 
 
-def test_leaving_while_no_peer_is_reachable(cluster: list[Node], check_failure: Any) -> None:
+def leave_while_no_peer_is_reachable(cluster: list[Node], check_failure: Any) -> None:
     first, second, _, fourth = cluster
     wait_for("all are there", lambda: all(connected(second, name) for name in ("n1", "n3")), 30)
     assert first.stop() == 0 and fourth.stop() == 0
@@ -125,8 +125,18 @@ def connected(node: Node, name: str) -> bool:
     return any(m["name"] == name and m["connected"] for m in node.get("/v1/members")["members"])
 
 
-def test_the_last_node_leaves(cluster: list[Node]) -> None:
+def leave_as_the_last_node(cluster: list[Node]) -> None:
     first, _, _, fourth = cluster
     assert fourth.run("leave").stderr.startswith("n3 has left")
     done = first.run("leave")
     assert "only node" in done.stderr and "n1 has left" in done.stderr
+
+
+def test_all_nodes_leave_one_after_another(cluster: list[Node], check_failure: Any) -> None:
+    """Each step continues from the state that the previous one leaves."""
+    leave_in_a_dry_run(cluster)
+    leave_as_an_observer_and_clean_up(cluster)
+    restart_and_stay_passive(cluster)
+    reuse_the_name(cluster)
+    leave_while_no_peer_is_reachable(cluster, check_failure)
+    leave_as_the_last_node(cluster)

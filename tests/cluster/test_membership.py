@@ -2,7 +2,6 @@
 
 import json
 import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -39,17 +38,8 @@ def states(node: Node) -> dict[str, str]:
     return {n["node"]: n["state"] for n in node.get("/v1/nodes")["nodes"]}
 
 
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Iterator[list[Node]]:
-    """Four prepared nodes without hosts. The first is running and is the only member of its cluster."""
-    nodes = nodes_in(tmp_path_factory.mktemp("members"), 4)
-    nodes[0].run("init", "--manage", "--cluster", "san")
-    nodes[0].start_agent()
-    yield nodes
-
-
-def test_a_late_joiner_gets_everything(cluster: list[Node]) -> None:
-    first, second, third, _ = cluster
+def test_a_late_joiner_gets_everything(members: Any) -> None:
+    first, second, third = members(spare=2).nodes
     second.run("join", "--manage", token(first, "--role", "admin"))
     second.start_agent()
     wait_for("both are online", lambda: states(first) == states(second) == {"n1": "online", "n2": "online"})
@@ -66,9 +56,9 @@ def test_a_late_joiner_gets_everything(cluster: list[Node]) -> None:
     assert [m["role"] for m in third.get("/v1/members")["members"]] == ["admin", "admin", "editor"]
 
 
-def test_invalid_joins_are_refused(cluster: list[Node], tmp_path: Path, nodes_in: Any, check_failure: Any, tree: Any) -> None:
-    first, second, _, _ = cluster
-    [stranger] = nodes_in(tmp_path)
+def test_invalid_joins_are_refused(members: Any, tmp_path: Path, nodes_in: Any, check_failure: Any, tree: Any) -> None:
+    first, second = members("admin").nodes
+    [stranger] = nodes_in(tmp_path / "stranger")
     before = tree(stranger.directory)
 
     def refused(text: str, *words: str, name: str = "n9") -> None:
@@ -108,10 +98,8 @@ def _fields(token: JoinToken) -> tuple[Any, ...]:
     return tuple(getattr(token, name) for name in token.__struct_fields__)
 
 
-def test_after_a_restart_a_peer_is_not_online_until_it_is_reachable(cluster: list[Node]) -> None:
-    first, second, third, _ = cluster
-    for node in (first, second, third):
-        node.start_host()
+def test_after_a_restart_a_peer_is_not_online_until_it_is_reachable(members: Any) -> None:
+    first, second, third = members("admin", "editor", hosts=True).nodes
     digest = first.ask("GET", "/v1/config").digest
     assert first.ask("POST", "/v1/config/wwids", {"wwid": LUN_A, "options": {"nodes": "n1,n2,n3"}}, if_match=digest).status == 200
 
@@ -134,8 +122,8 @@ def test_after_a_restart_a_peer_is_not_online_until_it_is_reachable(cluster: lis
     wait_for("all nodes are reachable", lambda: cells(first) == everywhere, 40)
 
 
-def test_a_retired_node_is_excluded_permanently(cluster: list[Node]) -> None:
-    first, second, third, fourth = cluster
+def test_a_retired_node_is_excluded_permanently(members: Any) -> None:
+    first, second, third, fourth = members("admin", "editor", spare=1, hosts=True).nodes
     wait_for("all are online", lambda: states(second) == {"n1": "online", "n2": "online", "n3": "online"}, 30)
     actor = {m["name"]: m["actor"] for m in second.get("/v1/members")["members"]}["n3"]
     for one, other in ((second, "n3"), (third, "n2")):
@@ -162,8 +150,8 @@ def test_a_retired_node_is_excluded_permanently(cluster: list[Node]) -> None:
     third.start_agent(wait=False)
     wait_for("the retired one still answers its own socket", lambda: third.ask("GET", "/healthz").status == 200)
     assert {m["name"]: m["actor"] for m in third.get("/v1/members")["members"]}["n3"] == actor, "it never learns of its successor"
-    members = {m["name"]: m for m in second.get("/v1/members")["members"]}
-    assert members["n3"]["actor"] != actor and members["n3"]["liveness"] == "online"
+    successor = {m["name"]: m for m in second.get("/v1/members")["members"]}["n3"]
+    assert successor["actor"] != actor and successor["liveness"] == "online"
     for node in (first, second, third, fourth):
         assert node.stop() == 0
         assert "Traceback" not in node.log("agent")

@@ -14,8 +14,10 @@ import pytest
 
 from agent.base.crash_counter import CRASHES_FILE, decode_crashes
 from agent.base.runtime_files import RuntimeFiles
+from agent.demo.nodes import Launcher
 from scripts.cluster.client import Client
-from scripts.cluster.nodes import START_SECONDS, Node, wait_for
+from scripts.cluster.lost_writes import judging_writes
+from scripts.cluster.nodes import PATHMESH, START_SECONDS, Node, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A
 
@@ -23,18 +25,12 @@ pytestmark = pytest.mark.slow
 STOPPED_WITHIN_SECONDS = 5.0
 
 
-@pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Node:
+@pytest.fixture
+def node(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Iterator[Node]:
     """An initialized node. Each test starts the agent itself."""
     [node] = nodes_in(tmp_path_factory.mktemp("process"))
     node.run("init", "--manage", "--cluster", "san")
-    return node
-
-
-@pytest.fixture(autouse=True)
-def no_agent_left_running(node):
-    """Stop the agent of a failed test. It would lock the state directory, and the following tests would fail too."""
-    yield
+    yield node
     node.stop("agent", signal.SIGKILL)
 
 
@@ -64,6 +60,15 @@ def test_the_agent_notifies_the_service_manager_of_readiness_and_shutdown(
     assert manager.recv(200) == b"STOPPING=1"
     assert not node.socket.exists()
     assert "Traceback" not in node.log("agent")
+
+
+def test_an_agent_in_a_new_interpreter_ends_cleanly(node: Node) -> None:
+    """A forked agent skips the end of Python's shutdown."""
+    node.launcher = Launcher((str(PATHMESH),))
+    node.start_agent()
+    node.run("lun", "add", LUN_A)
+    stop_cleanly(node)
+    assert "Traceback" not in node.log("agent") and "Exception ignored" not in node.log("agent")
 
 
 def test_one_request_returns_the_status_document(node: Node) -> None:
@@ -115,12 +120,14 @@ def test_the_agent_stops_in_time_despite_a_hung_daemon_and_open_connections(node
         stop_cleanly(node)
     assert "Traceback" not in node.log("agent")
     node.start_agent()
-    assert [lun["wwid"] for lun in node.get("/v1/config/wwids")["wwids"]] == [LUN_A]
+    with judging_writes():
+        assert [lun["wwid"] for lun in node.get("/v1/config/wwids")["wwids"]] == [LUN_A]
     stop_cleanly(node)
 
 
 def test_writes_during_shutdown_are_acknowledged_or_refused_and_never_lost(node: Node) -> None:
     node.start_agent()
+    node.run("lun", "add", LUN_A)
     answers: list[tuple[int, str]] = []
     stop = threading.Event()
 
@@ -144,8 +151,11 @@ def test_writes_during_shutdown_are_acknowledged_or_refused_and_never_lost(node:
     acknowledged = [comment for status, comment in answers if status == 200]
     assert {status for status, _ in answers} <= {200, 503}
     node.start_agent()
-    kept = int(node.get(f"/v1/config/wwids/{LUN_A}")["options"]["comment"])
-    assert kept in (int(acknowledged[-1]), int(acknowledged[-1]) + 1), "the last acknowledged write, or one unacknowledged write after it"
+    with judging_writes():
+        kept = int(node.get(f"/v1/config/wwids/{LUN_A}")["options"]["comment"])
+        assert kept in (int(acknowledged[-1]), int(acknowledged[-1]) + 1), (
+            "the last acknowledged write, or one unacknowledged write after it"
+        )
     stop_cleanly(node)
 
 
