@@ -7,7 +7,6 @@ import os
 import shutil
 import subprocess
 from collections.abc import Sequence
-from pathlib import Path
 
 from scripts.cluster.nodes import Node
 
@@ -96,11 +95,6 @@ def configure_address(node: Node, address: str) -> None:
     }
     node.settings = {**node.settings, "gossip": gossip}
     node.prepare()
-
-
-def join_in_namespace(node: Node, inside: tuple[str, ...], token: str, program: Path) -> None:
-    """Run `pathmesh join` in the node's namespace."""
-    _run(*inside, str(program), "--config", str(node.directory / "pathmesh.toml"), "join", "--manage", token)
 
 
 def _run(*command: str, text: str = "") -> None:

@@ -9,8 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from scripts.cluster.namespaces import Namespaces, configure_address, join_in_namespace, why_not
-from scripts.cluster.nodes import PATHMESH, Cluster, Node, wait_for
+from scripts.cluster.lost_writes import judging_writes
+from scripts.cluster.namespaces import Namespaces, configure_address, why_not
+from scripts.cluster.nodes import START_SECONDS, Cluster, Node, wait_for
+from scripts.cluster.patience import patient
 
 CUT_SECONDS = 60
 A, B, C = (f"36005076801810523800000000000000{n}" for n in "abc")
@@ -34,6 +36,12 @@ def hosts(tmp_path: Path) -> Iterator[tuple[list[Node], Namespaces]]:
         namespaces.close()
 
 
+def join(node: Node, prefix: tuple[str, ...], token: str) -> None:
+    with (node.directory / "join.log").open("wb") as log:
+        process = node.launcher.start(["--config", str(node.directory / "pathmesh.toml"), "join", "--manage", token], log, {}, prefix)
+    assert process.wait(patient(START_SECONDS)) == 0, node.log("join")
+
+
 def add(node: Node, wwid: str, alias: str) -> None:
     node.run("lun", "add", wwid, "--alias", alias, "--reason", f"on {node.name}")
 
@@ -52,7 +60,7 @@ def test_a_partition_heals_automatically(hosts: tuple[list[Node], Namespaces]) -
     n1.start_agent(prefix=namespaces.enter(n1))
     token = json.loads(n1.run("token", "create", "--uses", "2", "--role", "admin", "--json").stdout)["token"]
     for node in (n2, n3):
-        join_in_namespace(node, namespaces.enter(node), token, PATHMESH)
+        join(node, namespaces.enter(node), token)
         node.start_agent(prefix=namespaces.enter(node))
     for node in nodes:
         wait_for(f"{node.name} sees all", lambda node=node: set(states(node).values()) == {"online"}, 30)
@@ -76,14 +84,15 @@ def test_a_partition_heals_automatically(hosts: tuple[list[Node], Namespaces]) -
     namespaces.heal()
     for node in nodes:
         wait_for(f"{node.name} sees all again", lambda node=node: set(states(node).values()) == {"online"}, 40)
-    wait_for("all have the same", lambda: len({node.get("/v1/status")["config"]["digest"] for node in nodes}) == 1, 20)
-    for node in nodes:
-        dump = node.get("/v1/dump")
-        assert dump["conflicts"] == [f"wwid/{A}"], "both edits of the LUN are siblings"
-        assert {"only-left", "only-right"} <= {line.split()[-1] for line in dump["config"].splitlines() if "alias" in line}
-    assert len({node.get("/v1/dump")["state_hash"] for node in nodes}) == 1
-    values = {str(s) for s in n2.get("/v1/conflicts")["conflicts"][0]["siblings"]}
-    assert any("left" in v for v in values) and any("right" in v for v in values), "no acknowledged write was lost"
+    with judging_writes():
+        wait_for("all have the same", lambda: len({node.get("/v1/status")["config"]["digest"] for node in nodes}) == 1, 20)
+        for node in nodes:
+            dump = node.get("/v1/dump")
+            assert dump["conflicts"] == [f"wwid/{A}"], "both edits of the LUN are siblings"
+            assert {"only-left", "only-right"} <= {line.split()[-1] for line in dump["config"].splitlines() if "alias" in line}
+        assert len({node.get("/v1/dump")["state_hash"] for node in nodes}) == 1
+        values = {str(s) for s in n2.get("/v1/conflicts")["conflicts"][0]["siblings"]}
+        assert any("left" in v for v in values) and any("right" in v for v in values), "no acknowledged write was lost"
     n2.run("resolve", f"wwid/{A}", "--take", "1")
     wait_for("no conflict is left", lambda: not any(node.get("/v1/dump")["conflicts"] for node in nodes))
     assert not any(p["code"] in ("clone", "restored", "diverged") for node in nodes for p in node.get("/v1/status")["config"]["problems"])
