@@ -13,7 +13,7 @@ from tests.agent.cluster.san.setups.hosts import User
 
 @pytest.mark.slow
 def test_a_mounted_lun_shows_its_user():
-    with running_site(guests=False, users={"n2": {1: User("mount")}}) as site:
+    with running_site(nodes=2, guests=False, users={"n2": {1: User("mount")}}) as site:
         site.hosts.fail("n2+CT1.FC0", "n2+CT1.FC1")
         site.settle(15)
         losses = site.json("san", "ok-to-stop", "CT0")["would_lose"]

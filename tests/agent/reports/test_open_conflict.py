@@ -11,7 +11,7 @@ from tests.agent.cluster.problems.site import running_site
 
 @pytest.mark.slow
 def test_a_conflict_is_a_problem_until_it_is_merged():
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         site.cluster.isolate("n2")
         for node, option in (("n1", "no-path-retry=47"), ("n2", "comment=accounting")):
             site.cluster.run("lun", "set", "vm-01", option, on=node)

@@ -11,6 +11,8 @@ from tests.agent.cluster.san.setups.nodes import VirtualNode, VirtualNodes, virt
 
 pytestmark = pytest.mark.slow
 
+SHARED_LUNS = (f"lun add {LUN_A} --alias pool-a", f"lun add {LUN_B} --alias pool-b", "storage add multipath san")
+
 
 def run(node: VirtualNode, words: str) -> tuple[int, str]:
     result = node.run(*words.split(), check=False)
@@ -41,8 +43,14 @@ def cluster() -> Iterator[VirtualNodes]:
 
 
 @pytest.fixture
+def two() -> Iterator[VirtualNodes]:
+    with healthy_cluster(2, *SHARED_LUNS) as cluster:
+        yield cluster
+
+
+@pytest.fixture
 def three() -> Iterator[VirtualNodes]:
-    with healthy_cluster(3, f"lun add {LUN_A} --alias pool-a", f"lun add {LUN_B} --alias pool-b", "storage add multipath san") as cluster:
+    with healthy_cluster(3, *SHARED_LUNS) as cluster:
         yield cluster
 
 
@@ -94,20 +102,20 @@ def change_port(nodes: list[VirtualNode], verb: str) -> None:
         node.ask_host(f"{verb} path sdc")
 
 
-def test_a_planned_outage_begins_once_and_ends_although_the_agent_restarts(three: VirtualNodes) -> None:
-    n1 = three.nodes[0]
-    three.wait(REPORT_WAIT_SECONDS)
+def test_a_planned_outage_begins_once_and_ends_although_the_agent_restarts(two: VirtualNodes) -> None:
+    n1 = two.nodes[0]
+    two.wait(REPORT_WAIT_SECONDS)
     assert run(n1, "san maintenance 50:01:43:80:24:2b:01:01 on --even-if-unsafe")[0] == 0
-    change_port(three.nodes, "fail")
-    three.wait_for("the outage is logged", lambda: outage_events(n1))
+    change_port(two.nodes, "fail")
+    two.wait_for("the outage is logged", lambda: outage_events(n1))
     n1.stop()
     n1.start_agent()
-    three.wait(2 * REPORT_WAIT_SECONDS)
+    two.wait(2 * REPORT_WAIT_SECONDS)
     assert outage_events(n1) == [("cause-began", True)]
     n1.stop()
-    change_port(three.nodes, "reinstate")
+    change_port(two.nodes, "reinstate")
     n1.start_agent()
-    three.wait(2 * REPORT_WAIT_SECONDS)
+    two.wait(2 * REPORT_WAIT_SECONDS)
     assert outage_events(n1) == [("cause-began", True), ("cause-ended", True)]
 
 
@@ -127,16 +135,16 @@ def test_a_restarted_agent_does_not_end_an_outage_before_the_other_nodes_have_re
     assert outage_events(n1) == [("cause-began", False)]
 
 
-def test_the_maintenance_of_a_node_does_not_end_the_outage_of_its_port(three: VirtualNodes) -> None:
-    n1, n2, _ = three.nodes
-    three.wait(REPORT_WAIT_SECONDS)
+def test_the_maintenance_of_a_node_does_not_end_the_outage_of_its_port(two: VirtualNodes) -> None:
+    n1, n2 = two.nodes
+    two.wait(REPORT_WAIT_SECONDS)
     change_port([n2], "fail")
-    three.wait_for("the outage is logged", lambda: outage_events(n1))
+    two.wait_for("the outage is logged", lambda: outage_events(n1))
     assert run(n1, "node maintenance n2 on")[0] == 0
-    three.wait(REPORT_WAIT_SECONDS)
+    two.wait(REPORT_WAIT_SECONDS)
     assert outage_events(n1) == [("cause-began", False)]
     change_port([n2], "reinstate")
-    three.wait_for("the outage ends", lambda: outage_events(n1)[1:] == [("cause-ended", False)])
+    two.wait_for("the outage ends", lambda: outage_events(n1)[1:] == [("cause-ended", False)])
 
 
 def test_a_dead_array_port_is_one_event_and_can_be_put_into_maintenance(three: VirtualNodes) -> None:

@@ -1,4 +1,4 @@
-"""Three agents in virtual time with an inbox for their alerts, and the faults that their SAN and their hosts can have."""
+"""Agents in virtual time with an inbox for their alerts, and the faults that their SAN and their hosts can have."""
 
 import contextlib
 import json
@@ -21,7 +21,7 @@ SETTLED = 90
 
 @dataclass
 class Site:
-    """The guests 101 to 103 use the LUNs vm-01 to vm-03, on n1 to n3. `facts` are what each host's readers find about its I/O."""
+    """The guests 101 to 103 use the LUNs vm-01 to vm-03, on the nodes in turn. `facts` are what each host's readers find about its I/O."""
 
     cluster: VirtualCluster
     hosts: NightHosts
@@ -63,8 +63,8 @@ class Site:
 
 
 @contextlib.contextmanager
-def running_site(setup="pure-fc", settings=None, **options):
-    """Yield a healthy cluster. `settings` replace those for the alerts."""
+def running_site(setup="pure-fc", settings=None, *, nodes=3, **options):
+    """Yield a healthy cluster. `settings` replace those for the alerts. Two nodes take about a third less time than three."""
     inbox, facts, read = [], {}, UsableReader.read
 
     async def deliver(message):
@@ -78,8 +78,8 @@ def running_site(setup="pure-fc", settings=None, **options):
         patch.object(loop, "configured_destinations", lambda *_: [Destination("inbox", "inbox", deliver)]),
         patch.object(UsableReader, "read", read_facts),
     ):
-        cluster = VirtualCluster(Path(directory), 3, settings or {"alerts": {"program": "/bin/true", "gather_seconds": 20}})
-        hosts = NightHosts(cluster.directory, 3, 3, **{"guests": True, "setup": setup, **options})
+        cluster = VirtualCluster(Path(directory), nodes, settings or {"alerts": {"program": "/bin/true", "gather_seconds": 20}})
+        hosts = NightHosts(cluster.directory, nodes, 3, **{"guests": True, "setup": setup, **options})
         hosts.write()
         if hosts.iops:
             hosts.write_device_table()

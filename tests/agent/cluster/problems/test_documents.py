@@ -10,10 +10,11 @@ from tests.agent.cluster.problems.site import running_site
 def test_the_paths_of_equal_maps_are_read_once_for_each_node(monkeypatch):
     readings, read = [], documents._unwell_paths
     monkeypatch.setattr(documents, "_unwell_paths", lambda detail: readings.append(detail) or read(detail))
-    with running_site() as site:
-        site.fail("CT1")
+    with running_site(nodes=2) as site:
+        site.hosts.fail("CT1")
+        site.settle(15)
         [problem] = site.problems()
         readings.clear()
         paths = site.cluster.get(f"/v1/problems/{problem['id']}")["paths"]
     assert min(path["luns"] for path in paths) > 2
-    assert len(readings) == 3 * 2  # each node has maps that are in use, and others
+    assert len(readings) == 2 * 2  # each node has maps that are in use, and others

@@ -72,7 +72,7 @@ def test_an_array_port_is_not_charged_with_the_outage_of_a_host():
 
 
 def test_of_two_faults_that_leave_as_few_paths_the_wider_one_comes_first():
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         site.hosts.fail("n2-hba1", "CT0")
         site.settle(15)
         controller, port = site.problems()

@@ -31,7 +31,7 @@ def offers(site):
 
 @pytest.mark.parametrize("setup", SETUPS)
 def test_a_node_in_maintenance_alerts_only_for_a_running_guest(setup):
-    with running_site(setup) as site:
+    with running_site(setup, nodes=2) as site:
         site.run("node", "maintenance", "n2", "on")
         with patch.object(site.hosts, "_guests", lambda *_: ()):  # an orderly reboot stops the guests, and then logs out
             site.facts["n2"] = {"failing_io": {WRITES: [site.hosts.wwids["vm-01"]]}}
@@ -61,7 +61,7 @@ def test_a_node_in_maintenance_alerts_only_for_a_running_guest(setup):
 
 
 def test_a_path_device_counts_in_a_maintenance_only_if_a_guest_uses_it():
-    with running_site(guests=False, users={"n2": {0: User("vm", path=0), 1: User("process", path=0)}}) as site:
+    with running_site(nodes=2, guests=False, users={"n2": {0: User("vm", path=0), 1: User("process", path=0)}}) as site:
         site.run("node", "maintenance", "n2", "on")
         fail(site, CABLES[0])
         assert [(problem["code"], problem["ids"]) for problem in site.problems()] == [("direct-path-down", [site.hosts.wwids["vm-01"]])]
@@ -70,7 +70,7 @@ def test_a_path_device_counts_in_a_maintenance_only_if_a_guest_uses_it():
 
 @pytest.mark.parametrize("setup", SETUPS)
 def test_the_return_of_a_part_is_offered_only_if_it_would_give_a_guest_its_disk(setup):
-    with running_site(setup) as site:
+    with running_site(setup, nodes=2) as site:
         Admin(site.cluster, site.hosts.wiring).label(true_labels(site.hosts.wiring))
         assert not site.run("san", "maintenance", "CT1", "on", "--even-if-unsafe", "--reason", "firmware").returncode
         fail(site, "CT1")

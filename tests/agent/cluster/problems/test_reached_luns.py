@@ -47,7 +47,7 @@ def test_a_reason_leaves_the_offer_only_if_the_array_may_have_removed_the_lun(re
 
 @pytest.mark.slow
 def test_no_interface_offers_to_retire_the_luns_of_a_node_without_cables():
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         site.fail("n2-hba0", "n2-hba1")
         [problem] = site.problems()
         symptoms = site.json("status", problem["id"])["symptoms"]

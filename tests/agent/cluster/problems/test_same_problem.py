@@ -25,7 +25,7 @@ def verdicts(site, *ids):
 
 
 def test_two_faults_are_two_problems_in_every_form_of_the_audit_and_in_doctor(tmp_path):
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         site.fail("CT0.FC0", "vm-02")
         dead_lun, port = problems = site.problems()
         audit, doctor = site.text("audit", "--html", tmp_path / "a.html"), site.text("doctor")
@@ -47,7 +47,7 @@ def test_two_faults_are_two_problems_in_every_form_of_the_audit_and_in_doctor(tm
 
 
 def test_an_error_of_a_check_is_refused_under_both_ids_and_joined_by_its_object():
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         wwid = site.hosts.wwids["vm-01"]
         damaged = [FailedFileSystem(f"/dev/mapper/vm-01-part{number}", [f"/srv/{number}"], [wwid]) for number in (1, 2)]
         site.facts["n2"] = {"failing_io": {WRITES: [wwid]}, "failed_file_systems": damaged}
@@ -61,6 +61,15 @@ def test_an_error_of_a_check_is_refused_under_both_ids_and_joined_by_its_object(
         site.cluster.run("audit", "accept", warnings[0]["id"], "--reason", "passive node")
         assert "is accepted: passive node" in site.text("status", warnings[0]["id"])
         assert "or was accepted" in site.text("status", *warnings[0]["problems"])
+
+
+def assert_that_the_id_of_the_audit_keeps_the_roles_of_its_cure(site):
+    cure = Advice.of("Check the array", Step("To give the LUN up, run `pathmesh lun retire vm-01`", Role.LOSES_DATA))
+    with patch.object(document, "_own_cure", lambda *_: cure):
+        warning = next(item for item in site.audit_warnings("--refresh") if not item["problems"])
+        problem = site.json("status", warning["id"])
+    assert [step["text"] for step in problem["steps"]] == ["Check the array"]
+    assert {tuple(step["role"] for step in symptom["steps"]) for symptom in problem["symptoms"]} == {("first", "loses-data")}
 
 
 def test_setups_and_weaknesses_are_known_and_judged_alike_under_each_id():
@@ -78,6 +87,7 @@ def test_setups_and_weaknesses_are_known_and_judged_alike_under_each_id():
             assert json.loads(plan)
         [only_in_audit] = [item for item in warnings if item["code"] == "local-file-broken"]
         assert only_in_audit["evidence"] in site.json("status", only_in_audit["id"])["message"]
+        assert_that_the_id_of_the_audit_keeps_the_roles_of_its_cure(site)
         site.cluster.run("accept", *(item["id"] for item in warnings), "--reason", "test node")
         site.settle()
         text = site.text("audit", "-v").replace(str(site.cluster.directory), "")  # Its random name can look like an ID.
@@ -87,7 +97,7 @@ def test_setups_and_weaknesses_are_known_and_judged_alike_under_each_id():
 
 
 def test_a_problem_that_only_the_audit_can_forget_is_accepted_under_either_id():
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         site.cluster._nodes["n2"].alerts._publish_health = lambda *_: None
         site.cluster._nodes["n2"].host.set_extra_health([], ["alert-failed: an alert could not be sent"])
         site.settle(20)
@@ -115,7 +125,7 @@ def test_doctor_passes_during_planned_maintenance_and_fails_for_another_fault():
 
 
 def test_a_node_in_maintenance_examines_itself_with_ids_that_work_everywhere():
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         site.cluster.run("node", "maintenance", "n2", "on")
         site.fail("n2-hba1", vanish=True)
         assert site.problems() == [] and site.run("doctor", on="n2").returncode == site.run("audit", "--strict", on="n2").returncode == 1
@@ -126,20 +136,8 @@ def test_a_node_in_maintenance_examines_itself_with_ids_that_work_everywhere():
         assert [site.run("status", item["id"]).returncode for item in (*problems, *warnings)] == [0] * (len(problems) + len(warnings))
 
 
-def test_the_id_of_the_audit_keeps_the_roles_of_its_cure(monkeypatch):
-    cure = Advice.of("Check the array", Step("To give the LUN up, run `pathmesh lun retire vm-01`", Role.LOSES_DATA))
-    monkeypatch.setattr(document, "_own_cure", lambda *_: cure)
-    with running_site(unzoned=["n3+CT1"], guests=False) as site:
-        (site.cluster.directory / "n2/etc/conf.d/local.conf").write_text("defaults {\n no_path_retrys 5\n}\n")
-        site.settle(200)
-        warning = next(item for item in site.audit_warnings("--refresh") if not item["problems"])
-        problem = site.json("status", warning["id"])
-        assert [step["text"] for step in problem["steps"]] == ["Check the array"]
-        assert {tuple(step["role"] for step in symptom["steps"]) for symptom in problem["symptoms"]} == {("first", "loses-data")}
-
-
 def test_the_id_of_an_alert_leads_to_what_became_of_its_problem_on_another_node():
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         site.fail("CT0.FC0")
         [alert] = site.inbox
         [port], other = alert["problems"], next(name for name in site.hosts.node_names if name != alert["node"])
@@ -164,9 +162,10 @@ def test_the_id_of_an_alert_leads_to_what_became_of_its_problem_on_another_node(
 
 
 def test_the_id_of_a_problem_is_looked_up_before_a_lun_with_a_name_of_that_form():
-    with running_site(guests=False) as site:
+    with running_site(nodes=2, guests=False) as site:
         site.cluster.run("lun", "set", "vm-02", "alias=0badc0de")
-        site.fail("CT0.FC0")
+        site.hosts.fail("CT0.FC0")
+        site.settle(15)
         assert site.json("status", "0badc0de")["wwid"] == site.hosts.wwids["vm-02"]
 
         port = next(problem for problem in site.problems() if "array port" in problem["message"])
@@ -175,12 +174,12 @@ def test_the_id_of_a_problem_is_looked_up_before_a_lun_with_a_name_of_that_form(
 
 
 def test_the_subject_of_a_dead_array_names_the_array():
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         site.fail("CT0", "CT1")
         [problem] = site.problems()
         harm, _, subject = site.inbox[-1]["subject"].partition("ERROR: ")[2].partition(". ")
         assert harm == "3 guests have no disk"
-        assert subject == "I/O now fails: array PURE FlashArray: 36 paths down" and "array PURE FlashArray" in problem["message"]
+        assert subject == "I/O now fails: array PURE FlashArray: 24 paths down" and "array PURE FlashArray" in problem["message"]
 
 
 def texts_in(document):
@@ -193,7 +192,7 @@ def texts_in(document):
 
 
 def test_backticks_in_labels_mark_no_command(tmp_path):
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         for number, port in enumerate([*site.hosts.array_ports, *site.hosts.wiring.host_ports]):
             controller = ["--controller", f"`reboot {port.owner}`"] if port in site.hosts.array_ports else []
             site.cluster.run(

@@ -29,14 +29,14 @@ def assert_refused(site, *options):
 
 
 def test_only_a_yes_or_consent_starts_a_maintenance(monkeypatch):
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         site.settle(30)
         answer = site.json(*START)
         assert (answer["check"]["answer"], answer["check"]["confirmed"], hours(answer["maintenance"])) == ("yes", True, 24)
         assert site.json(*START)["edit"] is None
-        assert hours(site.json("node", "maintenance", "n3", "on")["maintenance"]) == 24
-        assert site.json("node", "maintenance", "n3", "on", "--expires", "never")["maintenance"]["expires"] is None
-        site.run("node", "maintenance", "n3", "off")
+        assert hours(site.json("node", "maintenance", "n2", "on")["maintenance"]) == 24
+        assert site.json("node", "maintenance", "n2", "on", "--expires", "never")["maintenance"]["expires"] is None
+        site.run("node", "maintenance", "n2", "off")
 
         site.hosts.fail("n2+CT1.FC0", "n2+CT1.FC1")
         site.settle(15)
@@ -61,7 +61,7 @@ def test_only_a_yes_or_consent_starts_a_maintenance(monkeypatch):
 
 
 def test_a_part_that_is_down_needs_no_yes_unless_a_silent_node_may_use_it():
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         site.hosts.fail("CT0", "n2+CT1.FC0", "n2+CT1.FC1")
         site.settle(15)
         answer = site.json(*START)
@@ -69,7 +69,7 @@ def test_a_part_that_is_down_needs_no_yes_unless_a_silent_node_may_use_it():
         site.run(*END)
 
         site.hosts.restore()
-        site.hosts.fail(*(f"{node}+CT0.FC{port}" for node in ("n1", "n3") for port in (0, 1)), "n2+CT1.FC0", "n2+CT1.FC1")
+        site.hosts.fail("n1+CT0.FC0", "n1+CT0.FC1", "n2+CT1.FC0", "n2+CT1.FC1")
         site.settle(15)
         assert "ok to stop? no" in assert_refused(site)
         site.cluster.stop("n2", "agent")
@@ -79,11 +79,11 @@ def test_a_part_that_is_down_needs_no_yes_unless_a_silent_node_may_use_it():
 
 @pytest.mark.parametrize("has_seen_failure", [True, False])
 def test_a_silent_node_does_not_block_the_maintenance_of_a_part_that_is_down(has_seen_failure):
-    with running_site() as site:
+    with running_site(nodes=2) as site:
         if has_seen_failure:
-            site.hosts.fail("CT0", "n3+CT1.FC0", "n3+CT1.FC1")
+            site.hosts.fail("CT0", "n2+CT1.FC0", "n2+CT1.FC1")
             site.settle(15)
-        site.cluster.stop("n3", "agent")
+        site.cluster.stop("n2", "agent")
         site.cluster.wait(25)
         if not has_seen_failure:
             assert "ok to stop? cannot tell" in assert_refused(site)
