@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from agent.cluster.view.cluster_view import ClusterView
+from agent.host.health.grace_periods import BOOT_GRACE_SECONDS
 from apply.cells.direct_disks import DirectDisk, DirectDiskReport
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.san_sample import configure
@@ -115,7 +116,7 @@ def test_a_path_that_is_not_expected_by_name_is_one_problem_too(expected: str) -
             cluster.run("defaults", "set", "learn-window=3600", f"expected-paths={expected}")
             for alias, wwid in site.san.wwids.items():
                 cluster.run("lun", "add", wwid, "--alias", alias, "nodes=n1,n2")
-            cluster.wait(400)  # the hosts have just booted
+            cluster.wait(BOOT_GRACE_SECONDS)  # the hosts have just booted
             assert site.problems() == []
             [dev] = site.leave_out(range(1), slice(1))
             [problem] = site.problems()
