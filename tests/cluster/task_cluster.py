@@ -1,6 +1,8 @@
-"""Real agents that run tasks on simulated hosts."""
+"""Agents that run tasks on simulated hosts, as real processes or in virtual time."""
 
 import json
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -10,28 +12,21 @@ from scripts.cluster.san_sample import add_luns
 from tests.cluster.agents import QUICK
 
 
-class TaskCluster:
-    """A cluster on a simulated SAN, with the means to create tasks and to see their effect on the hosts. n1 sends all requests."""
+class TaskSite:
+    """Nodes on a simulated SAN, with the means to create tasks and to see their effect on the hosts. n1 sends all requests.
 
-    def __init__(self, directory: Path, roles: tuple[str, ...], luns: int) -> None:
-        self.cluster = Cluster(directory, 1 + len(roles), settings=QUICK)
-        self.san = SimulatedSan(directory, 1 + len(roles), luns)
-        self.nodes = self.cluster.nodes
-        self._roles = roles
-        self._unused = iter(self.san.wwids.items())
+    `wait_for` is the function with which to wait for this kind of node.
+    """
 
-    def start(self) -> None:
-        first, *others = self.nodes
-        self.san.write()
-        for node in self.nodes:
-            node.start_host()
-        first.run("init", "--manage")
-        first.start_agent()
-        for node, role in zip(others, self._roles, strict=True):
-            node.run("join", "--manage", first.ask("POST", "/v1/members/tokens", {"role": role}).json["token"])
-            node.start_agent(wait=False)
-        together(*self.nodes)
-        add_luns(self.cluster, self.san)
+    def __init__(self, nodes: Sequence[Any], san: SimulatedSan, wait_for: Callable[..., Any]) -> None:
+        self.nodes = nodes
+        self.san = san
+        self.wait_for = wait_for
+        self._unused = iter(san.wwids.items())
+
+    def post(self, path: str, body: Mapping[str, object]) -> Any:
+        """Send a request that must succeed, and return its JSON body."""
+        return json.loads(self.nodes[0].client.request("POST", path, body=body).body)
 
     def take_lun(self) -> tuple[str, str]:
         """Return the name and the WWID of a configured LUN that no test has used."""
@@ -39,9 +34,7 @@ class TaskCluster:
 
     def create(self, operation: str, **request: object) -> str:
         """Create a task and return its ID."""
-        answer = self.nodes[0].ask("POST", f"/v1/tasks/{operation}", request)
-        assert answer.status == 200, answer
-        return str(answer.json["task"]["id"])
+        return str(self.post(f"/v1/tasks/{operation}", request)["task"]["id"])
 
     def wait(self, task: str, **states: str) -> dict[str, Any]:
         """Wait until the nodes have these states in a task, and return their reports by node."""
@@ -53,7 +46,7 @@ class TaskCluster:
                 return True
             raise KeyError({name: (part["state"], part["message"]) for name, part in last.items()})
 
-        wait_for(f"the task has the states {states}", reached, 90, every=0.1)
+        self.wait_for(f"the task has the states {states}", reached, 90)
         return last
 
     def disks(self, node: Node, wwid: str) -> list[dict[str, Any]]:
@@ -72,3 +65,30 @@ class TaskCluster:
         allowed = f"/{wwid}/" in (node.etc / "wwids").read_text().splitlines()
         parts = {"allow-list": allowed, "map": self.map_size(node, wwid), "devices": self.disks(node, wwid)}
         return {name for name, exists in parts.items() if exists}
+
+
+class TaskCluster(TaskSite):
+    """A site of real processes."""
+
+    def __init__(self, directory: Path, roles: tuple[str, ...], luns: int) -> None:
+        self.cluster = Cluster(directory, 1 + len(roles), settings=QUICK)
+        self._roles = roles
+        super().__init__(self.cluster.nodes, SimulatedSan(directory, 1 + len(roles), luns), partial(wait_for, every=0.1))
+
+    def start(self) -> None:
+        first, *others = self.nodes
+        self.san.write()
+        for node in self.nodes:
+            node.start_host()
+        first.run("init", "--manage")
+        first.start_agent()
+        for node, role in zip(others, self._roles, strict=True):
+            node.run("join", "--manage", first.ask("POST", "/v1/members/tokens", {"role": role}).json["token"])
+            node.start_agent(wait=False)
+        together(*self.nodes)
+        add_luns(self.cluster, self.san)
+
+    def post(self, path: str, body: Mapping[str, object]) -> Any:
+        answer = self.nodes[0].ask("POST", path, body)
+        assert answer.status == 200, answer
+        return answer.json

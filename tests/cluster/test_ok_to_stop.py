@@ -1,25 +1,24 @@
-"""`san ok-to-stop` and the audit with real agents that poll so rarely that only a request shows them a new fault."""
+"""`san ok-to-stop` and the audit with agents in virtual time that poll so rarely that only a request shows them a new fault."""
 
 import json
-import tempfile
-from pathlib import Path
+from functools import partial
 from typing import Any
 
 import pytest
 
 from apply.simulated.lun_file import parse_host
-from scripts.cluster.nodes import Cluster, running, wait_for
 from scripts.cluster.san import SimulatedSan
+from tests.agent.cluster.san.setups.nodes import virtual_nodes
 
 pytestmark = pytest.mark.slow
 
 
 def test_a_yes_is_based_on_a_new_poll_and_a_weakness_can_be_accepted() -> None:
-    with tempfile.TemporaryDirectory() as directory:
-        cluster = Cluster(Path(directory), 2, settings={"multipath": {"poll_interval_ms": 600_000, "debounce_ms": 0}})
-        san = SimulatedSan(Path(directory), nodes=2, luns=2, guests=True)
+    with virtual_nodes(2, {"multipath": {"poll_interval_ms": 600_000}}) as cluster:
+        wait_for = partial(cluster.wait_for, every=0.5)
+        san = SimulatedSan(cluster.directory, nodes=2, luns=2, guests=True)
         san.write()
-        with running(cluster):
+        with cluster.running():
             n1, n2 = cluster.nodes
 
             def ask(*arguments: str) -> Any:
@@ -47,7 +46,7 @@ def test_a_yes_is_based_on_a_new_poll_and_a_weakness_can_be_accepted() -> None:
             dev = parse_host(original.encode(), n2.luns)[0][0].paths[0].dev
             n2.luns.write_text(original.replace(header, f'{header}direct = "{dev}"\nopen = true\n'))
             n2.ask_host("show daemon")  # the simulator reads its file at each command
-            processes = Path(f"{n2.host_socket}.host/proc")
+            processes = cluster.directory / "n2/multipathd.sock.host/proc"
             wait_for("the path is open", lambda: any(link.readlink().name == dev for link in processes.glob("*/fd/*")))
             assert n1.get("/v1/san/ok-to-stop?parts=CT0&settle=0&confirm=true")["answer"] == "no"
 

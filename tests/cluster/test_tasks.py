@@ -1,14 +1,23 @@
-"""Rescanning, resizing and retiring LUNs with three agents on a simulated SAN. Each test uses its own LUNs."""
+"""Rescanning, resizing and retiring LUNs with three agents in virtual time. Each test uses its own LUNs."""
 
 import json
 import subprocess
+import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from scripts.cluster.nodes import Node, NotReached, together, wait_for
+from agent.cli.errors import ApiError
+from scripts.cluster.nodes import NotReached
+from scripts.cluster.san import SimulatedSan
+from scripts.cluster.san_sample import configure
+from store.replica.auth.members import Role
+from tests.agent.cluster.san.setups.nodes import VirtualNode, VirtualNodes
+from tests.cluster.task_cluster import TaskSite
 
 pytestmark = pytest.mark.slow
 
@@ -17,9 +26,21 @@ RETIRED_EVERYWHERE = "Retired on all nodes. You can now unmap it on the array."
 
 
 @pytest.fixture(scope="module")
-def site(task_cluster: Any) -> Any:
+def cluster() -> Iterator[VirtualNodes]:
     """The admins n1 and n2, and the editor n3."""
-    return task_cluster("admin", "editor", luns=12)
+    with tempfile.TemporaryDirectory() as directory:
+        yield VirtualNodes(Path(directory), 3, roles={"n3": Role.EDITOR})
+
+
+@pytest.fixture(scope="module")
+def site(cluster: VirtualNodes) -> Iterator[TaskSite]:
+    site = TaskSite(cluster.nodes, SimulatedSan(cluster.directory, 3, luns=12), partial(cluster.wait_for, every=1))
+    site.san.write()
+    with cluster.running():
+        configure(cluster.run, site.san)
+        site.wait_for("all hosts have applied the configuration", lambda: cluster.get("/v1/rollout")["done"])
+        wait_until_healthy(site)
+        yield site
 
 
 def result(done: "subprocess.CompletedProcess[str]") -> Any:
@@ -32,21 +53,27 @@ def wait_until_healthy(site: Any) -> None:
         return status["cluster_state"] == "healthy" and all(node["apply"]["state"] == "in-sync" for node in status["nodes"])
 
     try:
-        wait_for("the cluster is healthy and in sync", settled, 60, every=0.2)
+        site.wait_for("the cluster is healthy and in sync", settled, 60)
     except NotReached as error:
         error.add_note(site.nodes[0].run("status", check=False).stdout)
         raise
 
 
+def count_online(viewer: VirtualNode) -> int:
+    return sum(node["state"] == "online" for node in viewer.get("/v1/nodes")["nodes"])
+
+
 @contextmanager
-def switched_off(site: Any, node: Node) -> Iterator[None]:
+def switched_off(site: Any, node: VirtualNode) -> Iterator[None]:
     node.stop()
     try:
-        wait_for("n1 misses the node", lambda: sum(n["state"] == "online" for n in site.nodes[0].get("/v1/nodes")["nodes"]) == 2, 60)
+        site.wait_for("n1 misses the node", lambda: count_online(site.nodes[0]) == 2, 60)
         yield
     finally:
         node.start_agent()
-        together(*site.nodes)
+        site.wait_for(
+            "all are online", lambda: all(count_online(viewer) == 3 for viewer in site.nodes) and node.get("/readyz")["caught_up"]
+        )
 
 
 @contextmanager
@@ -61,7 +88,7 @@ def failed(site: Any, part: str) -> Iterator[None]:
 
 
 @contextmanager
-def path_down(site: Any, node: Node, wwid: str) -> Iterator[None]:
+def path_down(site: Any, node: VirtualNode, wwid: str) -> Iterator[None]:
     """Fail a LUN's first path, and then let the host see the array's changes."""
     device = site.disks(node, wwid)[0]["name"]
     node.ask_host(f"fail path {device}")
@@ -132,8 +159,9 @@ def test_a_retirement_is_refused_to_an_editor_and_for_a_lun_in_use(site: Any) ->
     site.san.write()
     refused = n1.run("lun", "retire", name, "--yes", check=False)
     assert refused.returncode and "n2" in refused.stderr and f"/srv/{name}" in refused.stderr, refused
-    answer = n1.ask("POST", "/v1/tasks/retire", {"lun": name, "dead": True, "lose_queued_writes": True})
-    assert answer.status >= 400 and b"retire-not-dead" in answer.body, answer
+    with pytest.raises(ApiError) as caught:
+        site.create("retire", lun=name, dead=True, lose_queued_writes=True)
+    assert "retire-not-dead" in [caught.value.code, *(problem["code"] for problem in caught.value.problems)]
 
     assert wwid not in [task["wwid"] for task in n1.get("/v1/tasks")["tasks"]]
     assert [site.traces(node, wwid) for node in site.nodes] == [INTACT] * 3
@@ -152,7 +180,9 @@ def test_a_retired_lun_leaves_nothing_and_gets_no_map_after_a_scan(site: Any) ->
     site.wait(task, n1="done", n2="done", n3="done")
     assert [lun["retired"] for lun in n1.get(f"/v1/tasks/{task}")["luns"] if lun["wwid"] == wwid] == [True]
     assert [site.traces(node, wwid) for node in site.nodes] == [{"devices"}] * 3
-    wait_for("`lun scan` marks it", lambda: any(wwid in row and "retired" in row for row in n1.run("lun", "scan").stdout.splitlines()), 60)
+    site.wait_for(
+        "`lun scan` marks it", lambda: any(wwid in row and "retired" in row for row in n1.run("lun", "scan").stdout.splitlines()), 60
+    )
 
 
 def test_a_node_that_was_off_checks_each_retirement_again(site: Any) -> None:
@@ -167,7 +197,7 @@ def test_a_node_that_was_off_checks_each_retirement_again(site: Any) -> None:
         for task in tasks.values():
             site.wait(task, n1="done", n2="done", n3="unknown")
         n1.run("lun", "add", added_again[1], "--alias", added_again[0])
-        assert n1.ask("POST", f"/v1/tasks/{tasks[cancelled]}/cancel", {}).status == 200
+        site.post(f"/v1/tasks/{tasks[cancelled]}/cancel", {})
         site.san.mounts[used[0]] = "n3"
         site.san.reused[reused[0]] = "3600a098038314353763f505349676e35"
         site.san.write()
@@ -211,7 +241,7 @@ def test_a_dead_lun_fails_its_io_across_applies_until_its_users_are_gone(site: A
     assert f"`umount --all-targets /dev/mapper/{name}`" in details, details
 
     n1.run("defaults", "set", "no-path-retry=18")
-    wait_for("n2 has applied the change", lambda: "no_path_retry 18" in n2.ask_host("show config local").replace('"', ""), 60)
+    site.wait_for("n2 has applied the change", lambda: "no_path_retry 18" in n2.ask_host("show config local").replace('"', ""), 60)
     n1.run("config", "rollout", "--wait")
     assert not site.queues(n2, wwid)
 
@@ -222,11 +252,10 @@ def test_a_dead_lun_fails_its_io_across_applies_until_its_users_are_gone(site: A
     wait_until_healthy(site)
 
 
-def test_a_node_in_monitor_mode_lists_commands_and_notices_their_effect(site: Any) -> None:
+def test_a_node_in_monitor_mode_lists_commands_and_notices_their_effect(cluster: VirtualNodes, site: Any) -> None:
     (name, wwid), n3 = site.take_lun(), site.nodes[2]
     with switched_off(site, n3):
-        n3.settings = {"multipath": {**n3.settings["multipath"], "mode": "monitor"}}
-        n3.prepare()
+        cluster._settings["n3"] = cluster._settings["n3"].with_mode("monitor")
     before, size, disks = site.map_size(n3, wwid), site.san.grow(name), site.disks(n3, wwid)
     site.san.write()
 

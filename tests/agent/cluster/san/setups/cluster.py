@@ -42,12 +42,20 @@ POLL_SECONDS = 10
 class VirtualCluster:
     """The nodes n1, n2 and so on. Commands and requests go to n1 by default. Time passes only while a method of this class waits.
 
-    `settings` has the tables that differ from the defaults, for all nodes.
+    `settings` has the tables that differ from the defaults, for all nodes. `roles` has the nodes that are not admins.
     """
 
-    def __init__(self, directory: Path, count: int = len(NODES), settings: Mapping[str, Mapping[str, Any]] | None = None) -> None:
+    def __init__(
+        self,
+        directory: Path,
+        count: int = len(NODES),
+        settings: Mapping[str, Mapping[str, Any]] | None = None,
+        *,
+        roles: Mapping[str, Role] | None = None,
+    ) -> None:
         self.directory = directory
         self._tables = dict(settings or {})
+        self._roles = dict(roles or {})
         self.plain_node = ""
         """The node that publishes one cell per map, as older versions do, instead of the grouped format."""
         self._settings = {"n1": self._prepare("n1")}
@@ -157,7 +165,7 @@ class VirtualCluster:
     async def _join(self, name: str) -> None:
         """Give a node the state that `pathmesh join` leaves."""
         async with seed_database(self._settings["n1"], time.time()) as seeder:
-            keys = seeder.join(name, Role.ADMIN)
+            keys = seeder.join(name, self._roles.get(name, Role.ADMIN))
         registry = seeder.replica.registry
         settings = self._settings[name] = self._prepare(name, listen=registry.by_name[name].endpoint)
         identity = NodeIdentity(name, seeder.actor(name), seeder.birth.cluster_id, "san", tuple(registry.active))
