@@ -10,6 +10,7 @@ from agent.base.settings.file import load_settings
 from agent.base.settings.schema import Settings
 from agent.base.statedir.backup import create_backup
 from agent.base.statedir.restore import restore_node
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node, together, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
@@ -70,8 +71,9 @@ def test_a_lun_missing_from_all_backups_stays_on_the_host_until_confirmed(member
         wait_for(
             "it waits", lambda node=node: (now := node.get("/v1/apply")["apply"])["desired"] != former and "prune-deferred" in str(now)
         )
-    assert [tree(node.etc) for node in nodes] == before
-    assert first.run("apply", "--now", check=False).returncode == 1 and is_allow_listed(first, LUN_B)
+    with judging_writes():
+        assert [tree(node.etc) for node in nodes] == before
+        assert first.run("apply", "--now", check=False).returncode == 1 and is_allow_listed(first, LUN_B)
     consent = {"allow_removals": True}
     # A node ignores the confirmation while it is comparing its changes with a peer, which can happen just after a write.
     wait_for("the confirmation is accepted", lambda: first.ask("POST", "/v1/apply", consent).json["apply"]["state"] == "in-sync", every=0.5)
@@ -107,8 +109,9 @@ def test_a_restored_copy_is_a_clone_while_the_original_runs_and_replaces_it_othe
     restore_node(settings(second), file)
     second.start_agent()
     assert "database-restored" in problems(second) and "clone" not in problems(second)
-    wait_for("it has what it forgot", lambda: LUN_B in second.get("/v1/dump")["config"] and second.get("/v1/rollout")["done"])
-    assert is_allow_listed(second, LUN_B)
+    with judging_writes():
+        wait_for("it has what it forgot", lambda: LUN_B in second.get("/v1/dump")["config"] and second.get("/v1/rollout")["done"])
+        assert is_allow_listed(second, LUN_B)
     assert write(second, "DELETE", f"/{LUN_B}") != actor
     wait_for("both follow edits as ever", lambda: not is_allow_listed(first, LUN_B) and not is_allow_listed(second, LUN_B))
 

@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 from scripts.cluster.client import Client
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node, NotReached, wait_at_most, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, LUN_B
@@ -77,15 +78,18 @@ def test_no_acknowledged_edit_is_lost_and_no_dot_used_twice(tmp_path: Path, node
             wait_for("some writes", lambda writers=writers: min(writers.acknowledged.values()) and len(writers.edits) > 10)
             time.sleep(moments.random() / 10)
             assert first.stop("agent", signal.SIGKILL) == -signal.SIGKILL
-        assert not edits & writers.edits
+        with judging_writes():
+            assert not edits & writers.edits
         edits |= writers.edits
         first.start_agent()
-        for wwid, number in writers.acknowledged.items():
-            kept = int(first.get(f"/v1/config/wwids/{wwid}")["options"]["comment"])
-            assert kept in (number, number + 1), "all acknowledged writes, and at most one unacknowledged write"
+        with judging_writes():
+            for wwid, number in writers.acknowledged.items():
+                kept = int(first.get(f"/v1/config/wwids/{wwid}")["options"]["comment"])
+                assert kept in (number, number + 1), "all acknowledged writes, and at most one unacknowledged write"
     want = first.get("/v1/dump")
-    wait_for("the other node has the same", lambda: second.get("/v1/dump")["clock"] == want["clock"], 30)
-    assert second.get("/v1/dump")["state_hash"] == want["state_hash"] and second.get("/v1/conflicts")["conflicts"] == []
+    with judging_writes():
+        wait_for("the other node has the same", lambda: second.get("/v1/dump")["clock"] == want["clock"], 30)
+        assert second.get("/v1/dump")["state_hash"] == want["state_hash"] and second.get("/v1/conflicts")["conflicts"] == []
     problems = [p["code"] for node in (first, second) for p in node.get("/v1/status")["config"]["problems"]]
     assert "diverged" not in problems and "equivocation" not in problems
     for node in (first, second):
@@ -147,5 +151,6 @@ def test_an_edit_sent_before_a_crash_is_fetched_back_without_an_alert(tmp_path: 
     comment = wait_for("an edit leaves early", dies_after_the_push, 60, every=1)
     first.stop("agent", signal.SIGKILL)
     first.start_agent()
-    wait_for("its author has it", lambda: first.get(path)["options"] == {"comment": comment}, 30)
+    with judging_writes():
+        wait_for("its author has it", lambda: first.get(path)["options"] == {"comment": comment}, 30)
     assert not [problem for problem in first.get("/v1/status")["config"]["problems"] if "restored" in problem["code"]]

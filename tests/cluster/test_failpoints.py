@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 import pytest
 
 import agent
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node, NotReached, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import HAND_MADE, LUN_A, LUN_B
@@ -113,7 +114,10 @@ def test_the_failpoint_table_matches_the_code() -> None:
     root = Path(agent.__file__).parents[1]
     for package in ("agent", "apply", "gossip", "store"):
         for path in (root / package).rglob("*.py"):
-            for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+            source = path.read_text(encoding="utf-8")
+            if "failpoint" not in source and "on_step" not in source:
+                continue  # parsing all modules would take seconds
+            for node in ast.walk(ast.parse(source)):
                 reaches = isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in ("failpoint", "_failpoint", "on_step")
                 if reaches and node.args and isinstance(node.args[0], ast.Constant):
                     found.add(node.args[0].value)
@@ -160,9 +164,10 @@ def in_sync(node: Node, luns: dict[str, str]) -> None:
         lines = [line.split() for line in node.ask_host('show maps raw format "%w %n"').splitlines()]
         return dict(line for line in lines if len(line) == 2)
 
+    with judging_writes():
+        assert configured(node) == luns
     # After a crash, the stored outcome is already in sync while the interrupted removal of a map has not been resumed.
     wait_for(f"the node is in sync and has the maps {luns}", lambda: settled() and maps() == luns, 30)
-    assert configured(node) == luns
     assert allowed(node) == {HAND_MADE, *luns}, "exactly the managed lines and the foreign one"
     text = (node.etc / "wwids").read_text()
     assert text.startswith(f"{HEAD}/{HAND_MADE}/\n"), "foreign lines are untouched"
@@ -187,7 +192,8 @@ def stored(node: Node, scratch: Path) -> Stored:
     for path in (node.directory / "state").glob(f"{DATABASE_FILE_NAME}*"):
         shutil.copy(path, scratch)
     with contextlib.closing(sqlite3.connect(scratch / DATABASE_FILE_NAME)) as connection:
-        assert connection.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
+        with judging_writes():
+            assert connection.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
         base = connection.execute("SELECT body FROM base").fetchone()
         logged, compacted = (frozenset(connection.execute(f"SELECT actor, counter FROM {table}")) for table in ("edits", "history"))
     return Stored(base[0] if base else None, logged, compacted)
@@ -208,7 +214,8 @@ def test_compaction_is_atomic(node: Node, name: str, tmp_path: Path) -> None:
     finally:
         node.stop("agent")
     crashed = stored(node, tmp_path / "db")
-    assert not crashed.logged & crashed.compacted and crashed.logged | crashed.compacted > before.logged | before.compacted
+    with judging_writes():
+        assert not crashed.logged & crashed.compacted and crashed.logged | crashed.compacted > before.logged | before.compacted
     if name == "store.rebase.before":
         assert (crashed.base, crashed.compacted) == (before.base, before.compacted)
     else:
@@ -216,16 +223,20 @@ def test_compaction_is_atomic(node: Node, name: str, tmp_path: Path) -> None:
         assert len(crashed.logged) < 20
 
     node.start_agent()
-    assert comment_number(node) in (number, number + 1), "the last one may have been written and not acknowledged"
+    with judging_writes():
+        assert comment_number(node) in (number, number + 1), "the last one may have been written and not acknowledged"
     number = comment_number(node)
     in_sync(node, {LUN_A: "first"})
-    assert history_edits(node) == {f"{actor.hex()}:{counter}" for actor, counter in crashed.logged | crashed.compacted}
+    with judging_writes():
+        assert history_edits(node) == {f"{actor.hex()}:{counter}" for actor, counter in crashed.logged | crashed.compacted}
     if name == "store.rebase.before":
         wait_for("the interrupted compaction is repeated", lambda: node.get("/v1/status")["config"]["edits"] < 20, 30)
-    assert comment_number(node) == number
+    with judging_writes():
+        assert comment_number(node) == number
     assert node.stop() == 0
     after = stored(node, tmp_path / "db")
-    assert not after.logged & after.compacted and after.logged | after.compacted == crashed.logged | crashed.compacted
+    with judging_writes():
+        assert not after.logged & after.compacted and after.logged | after.compacted == crashed.logged | crashed.compacted
     assert after.base is not None and len(after.logged) < 20
     node.start_agent()
     in_sync(node, {LUN_A: "first"})

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
@@ -69,7 +70,8 @@ def assert_recovered(nodes: list[Node]) -> None:
         node.wait_ready()
     for node in nodes:
         wait_for(f"{node.name} sees all", lambda node=node: {n["state"] for n in node.get("/v1/nodes")["nodes"]} == {"online"}, 30)
-    wait_for("the same state everywhere", lambda: have_same_state(nodes), 30)
+    with judging_writes():
+        wait_for("the same state everywhere", lambda: have_same_state(nodes), 30)
     for author in nodes:
         new_comment = write(author)
         for node in nodes:
@@ -164,7 +166,8 @@ def test_a_restored_database(cluster: list[Node], tmp_path: Path) -> None:
     assert "database-restored" in doctor(third), "also without an agent"
     third.start_agent()
     assert "database-restored" in codes(third) and "database-restored" in doctor(third)
-    wait_for("what it had forgotten is back", lambda: comment(third) == lost)
+    with judging_writes():
+        wait_for("what it had forgotten is back", lambda: comment(third) == lost)
     assert_recovered(cluster)
     stop(third)
     third.start_agent()
@@ -186,7 +189,8 @@ def test_a_whole_machine_that_was_restored(cluster: list[Node], tmp_path: Path) 
     third.start_agent()
     wait_for("its peers show it", lambda: "restored" in codes(third))
     assert "database-restored" not in codes(third)
-    wait_for("what it had forgotten is back", lambda: comment(third) == lost)
+    with judging_writes():
+        wait_for("what it had forgotten is back", lambda: comment(third) == lost)
     assert_recovered(cluster)
 
 
@@ -205,8 +209,9 @@ def test_an_edit_made_before_the_peers_could_warn_collides_with_none(cluster: li
     blind = write(third)
     for node in (first, second):
         node.start_agent()
-    conflicts = wait_for("both edits are there, side by side", lambda: first.get("/v1/conflicts")["conflicts"])
-    assert {lost, blind} == {s["value"]["comment"] for s in conflicts[0]["siblings"]}
+    with judging_writes():
+        conflicts = wait_for("both edits are there, side by side", lambda: first.get("/v1/conflicts")["conflicts"])
+        assert {lost, blind} == {s["value"]["comment"] for s in conflicts[0]["siblings"]}
     wait_for("everywhere", lambda: all(len(node.get("/v1/conflicts")["conflicts"]) == 1 for node in cluster))
     first.run("resolve", f"wwid/{LUN_A}", "--take", "1")
     wait_for("resolved everywhere", lambda: not any(node.get("/v1/conflicts")["conflicts"] for node in cluster))
@@ -241,7 +246,8 @@ def test_a_wiped_database_removes_nothing_from_the_host(cluster: list[Node]) -> 
     wait_for("it has looked at its host", lambda: third.get("/v1/apply")["apply"]["desired"], 30)
     assert "database-lost" in codes(third) and third.ask("GET", "/readyz").json["code"] == "joining"
     third.run("apply", "--now", check=False)
-    assert host_files(third) == before, "a node with an empty database removes nothing"
+    with judging_writes():
+        assert host_files(third) == before, "a node with an empty database removes nothing"
     # Change the configuration. The node must apply it by replacing a file that only the lost database recorded.
     first.start_agent()
     digest = first.ask("GET", "/v1/config").digest

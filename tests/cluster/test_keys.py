@@ -6,6 +6,7 @@ import signal
 import pytest
 
 from agent.base.statedir.key_change import read_key_change
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import together, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
@@ -92,7 +93,8 @@ def test_a_crash_at_any_step_leaves_a_node_that_starts(members):
         assert n2.agent.wait(patient(60)) == -signal.SIGKILL
         n2.start_agent()
         if name != "keys.prepared":
-            wait_for("it has the new keys", lambda before=before: n2.get("/v1/keys")["actor"] != before, 60)
+            with judging_writes():
+                wait_for("it has the new keys", lambda before=before: n2.get("/v1/keys")["actor"] != before, 60)
             settled(n2)
         together(n1, n2)
         assert_edit_reaches(n2, n1, comment=name)
@@ -151,6 +153,7 @@ def test_the_last_node_without_an_admin_founds_a_new_cluster_and_its_host_is_unc
     n2.run("cluster", "force-new")
     n2.start_agent()
     wait_for("it is in sync", lambda: n2.get("/v1/nodes")["nodes"][0]["apply"]["state"] == "in-sync", 60)
-    assert files() == before and [(m["name"], m["role"]) for m in n2.get("/v1/members")["members"]] == [("n2", "admin")]
+    with judging_writes():
+        assert files() == before and [(m["name"], m["role"]) for m in n2.get("/v1/members")["members"]] == [("n2", "admin")]
     n2.run("lun", "rm", LUN_A)
     wait_for("the host is still its own", lambda: "kept" not in n2.ask_host("show maps json"), 60)

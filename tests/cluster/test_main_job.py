@@ -4,6 +4,7 @@ import signal
 
 import pytest
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Cluster, running, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device, write_luns
 from tests.cluster.agents import QUICK
@@ -72,9 +73,11 @@ def test_a_restart_loses_nothing(cluster):
     before = n2.get("/v1/config")
     n2.stop("agent", signal.SIGKILL)
     n2.start_agent()
-    assert n2.get("/v1/config") == before
+    with judging_writes():
+        assert n2.get("/v1/config") == before
     cluster.heal()
-    wait_for("n1 receives the change", lambda: options(n1, LUN_A).get("comment") == "before the crash", 60)
+    with judging_writes():
+        wait_for("n1 receives the change", lambda: options(n1, LUN_A).get("comment") == "before the crash", 60)
 
 
 def test_the_socket_answers_the_matrix_and_the_dump(cluster):

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B
 
@@ -76,7 +77,8 @@ def test_an_agent_that_was_paused_under_traffic_is_online_again(tmp_path: Path, 
     for node in nodes:
         wait_for(f"{node.name} sees all again", partial(all_online, node, *nodes), 30)
     want = n1.get("/v1/dump")["state_hash"]
-    wait_for("all have the same", lambda: all(node.get("/v1/dump")["state_hash"] == want for node in nodes), 20)
+    with judging_writes():
+        wait_for("all have the same", lambda: all(node.get("/v1/dump")["state_hash"] == want for node in nodes), 20)
     assert n2.agent is paused and paused.poll() is None, "it is the process that it was"
     n2.run("lun", "set", LUN_B, "alias=awake")
     for node in nodes:

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import together, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
@@ -71,7 +72,8 @@ def test_two_sides_that_retired_each_other_detect_the_split(members):
     file.write_text(n1.run("config", "export").stdout)
     file.write_text(n2.run("node", "split", str(file)).stdout)
     n1.run("config", "apply", str(file))
-    assert {section["id"] for section in n1.get("/v1/config")["sections"]} == {LUN_A, LUN_B}
+    with judging_writes():
+        assert {section["id"] for section in n1.get("/v1/config")["sections"]} == {LUN_A, LUN_B}
 
 
 def test_a_damaged_edit_is_fetched_again_and_affects_no_other_node(members):
@@ -90,11 +92,13 @@ def test_a_damaged_edit_is_fetched_again_and_affects_no_other_node(members):
     assert "stopage" not in n2.ask_host("show maps json")
     n1.start_agent()
     wait_for("n2 reports the damage", lambda: "edits-mended" in findings(n2), 60)
-    has_maps(n1, "storage-one", "only-here")
+    with judging_writes():
+        has_maps(n1, "storage-one", "only-here")
     assert not {"frozen", "diverged"} & findings(n1).keys()
     n2.stop()
     n2.start_agent()
-    assert "edits-damaged" not in findings(n2) and n2.get(f"/v1/config/wwids/{LUN_A}")["options"]["alias"] == "storage-one"
+    with judging_writes():
+        assert "edits-damaged" not in findings(n2) and n2.get(f"/v1/config/wwids/{LUN_A}")["options"]["alias"] == "storage-one"
 
 
 def test_peers_follow_a_node_that_moved_and_all_find_each_other_by_one_address(members):

@@ -4,6 +4,7 @@ import shutil
 
 import pytest
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import together, wait_for
 from scripts.cluster.san import SimulatedSan
 from scripts.cluster.upgrades import HostsSnapshot
@@ -30,7 +31,8 @@ def test_a_state_and_its_backup_open_at_their_level_and_no_host_changes(release,
         together(*cluster.nodes)
         wait_in_sync(cluster)
         wait_for("there is no other problem", lambda: codes() == set(expected), 120)
-        assert [stored(node) for node in cluster.nodes] == [before] * 2
+        with judging_writes():
+            assert [stored(node) for node in cluster.nodes] == [before] * 2
         hosts.assert_unchanged()
 
     san = SimulatedSan(tmp_path, 2, luns=2)

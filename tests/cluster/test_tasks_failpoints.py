@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.patience import patient
 from store.failpoints import FAILPOINTS
@@ -54,8 +55,10 @@ def crash_through(site: Any, failpoints: Sequence[str], operation: str, **reques
         node.start_agent({"PATHMESH_FAILPOINT": failpoint}, wait=False)
         wait_for_kill(node, failpoint)
     node.start_agent()
-    [task] = {task["id"] for task in node.get("/v1/tasks")["tasks"]} - earlier
-    return str(task)
+    created = {task["id"] for task in node.get("/v1/tasks")["tasks"]} - earlier
+    with judging_writes():
+        assert len(created) == 1
+    return str(created.pop())
 
 
 def test_a_rescan_still_knows_which_lun_is_new(site: Any) -> None:
@@ -85,7 +88,8 @@ def test_a_retirement_removes_its_lun_and_no_other(site: Any) -> None:
     site.wait(crash_through(site, RETIRE, "retire", lun=name), n1="done")
     wait_for("the node is in sync", lambda: node.get("/v1/status")["nodes"][0]["apply"]["state"] == "in-sync", 60)
     assert site.traces(node, wwid) == set()
-    assert {other: site.traces(node, other) for other in others} == others
+    with judging_writes():
+        assert {other: site.traces(node, other) for other in others} == others
 
 
 def test_a_dead_lun_stops_queueing_and_queues_again_if_it_returns(site: Any) -> None:

@@ -33,6 +33,7 @@ from apply.reconcile.desired import DesiredState
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.patience import patient
 from scripts.memory_records import MemoryRecords
 from tests.support.stand_ins import make_reconcile_host
@@ -401,7 +402,8 @@ async def test_the_last_good_file_outlives_a_crash_without_its_copy(node: Node, 
     node.daemon.fail["show daemon"] = lambda number: DaemonDown("gone") if number == 1 else None
     await node.agent().recover()
     assert (await node.converge(TWO)).state is ApplyState.FAILED
-    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == GOOD
+    with judging_writes():
+        assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == GOOD
     node.daemon.fail.clear()
     assert (await node.converge(ONE)).state is ApplyState.IN_SYNC
 
@@ -427,8 +429,9 @@ async def test_the_file_that_was_just_verified_outlives_a_crash_before_its_copy(
     assert ((node.paths.backup_dir / MAIN_DROP_IN).read_bytes(), (node.paths.conf_dir / MAIN_DROP_IN).read_bytes()) == (GOOD, good)
     node.daemon.fail["reconfigure"] = lambda number: CommandFailed("no") if number == 0 else None
     assert (await node.converge(desired(Lun(A, "x"), Lun(B), digest="d3"))).state is ApplyState.FAILED
-    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == good
-    assert (node.paths.backup_dir / MAIN_DROP_IN).read_bytes() == good
+    with judging_writes():
+        assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == good
+        assert (node.paths.backup_dir / MAIN_DROP_IN).read_bytes() == good
 
 
 async def test_a_failed_backup_of_a_verified_file_is_reported_and_retried(node: Node) -> None:

@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 from sqlalchemy import create_engine, inspect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.patience import patient
 from store import limits
 from store.database import upgrade
@@ -417,8 +418,9 @@ async def test_a_kill_leaves_the_batch_whole_or_absent(tmp_path: Path, failpoint
     assert run.stdout == b""
     async with opened(tmp_path) as database:
         log = (await database.load()).log
-        assert log in ((first.raw,), (first.raw, *(s.raw for s in batch)))
-        assert (len(log) == 4) == (failpoint == "store.commit.after")
+        with judging_writes():
+            assert log in ((first.raw,), (first.raw, *(s.raw for s in batch)))
+            assert (len(log) == 4) == (failpoint == "store.commit.after")
         if len(log) == 1:
             await database.commit_edits(batch)
         with pytest.raises(UnavailableError):
@@ -557,10 +559,11 @@ async def test_a_kill_leaves_checkpoint_and_log_consistent(tmp_path: Path, failp
     assert run.stdout == b""
     async with opened(tmp_path) as database:
         loaded, past = await database.load(), [raw for _, raw in await database.history(None, 9)]
-        if failpoint == "store.rebase.after":
-            assert (loaded.checkpoint, loaded.log, past) == (b"after", (edits[1].raw, edits[3].raw), [edits[2].raw, edits[0].raw])
-        else:
-            assert (loaded.checkpoint, loaded.log, past) == (b"before", raws(edits), [])
+        with judging_writes():
+            if failpoint == "store.rebase.after":
+                assert (loaded.checkpoint, loaded.log, past) == (b"after", (edits[1].raw, edits[3].raw), [edits[2].raw, edits[0].raw])
+            else:
+                assert (loaded.checkpoint, loaded.log, past) == (b"before", raws(edits), [])
 
 
 async def test_events_are_ordered_and_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

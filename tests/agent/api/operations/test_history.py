@@ -9,6 +9,7 @@ import pytest
 
 from agent.base.statedir.bootstrap import init_cluster
 from apply.cells.apply_outcome import APPLIED_CLOCK
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import wait_for
 from tests.support.nodes import LiveNode, make_settings, plant
 
@@ -178,5 +179,5 @@ def test_the_clock_of_the_last_apply_survives_a_restart(tmp_path: Path) -> None:
     with LiveNode(settings, luns=LUNS) as node:
         edit = node.write("POST", "/v1/config/wwids", {"wwid": A}).json["edit"]
         wait_for("it is applied", lambda: node.get(f"/v1/rollout/{edit}")["done"])
-    with LiveNode(settings, luns=LUNS) as node:
+    with LiveNode(settings, luns=LUNS) as node, judging_writes():
         wait_for("the edit is still applied", lambda: node.get(f"/v1/rollout/{edit}")["done"])
