@@ -119,3 +119,9 @@ def test_no_lun_gets_the_name_that_a_node_keeps_for_another(report, holder, reas
     after = {f"wwid/{B}": DB} | ({} if holder is None else {f"wwid/{A}": holder})
     found = rename_errors(find_renames({}, {f"wwid/{B}": DB}, reported), reported, after)
     assert [(error.code, reason in error.message) for error in found] == ([("name-still-used", True)] if reason else [])
+
+
+@pytest.mark.parametrize("new", [NEW, None])
+def test_only_a_refused_removal_suggests_the_retirement_of_a_dead_lun(new):
+    [error] = errors(DB, new, map_of("db"), using("db", "db"))
+    assert (f"`pathmesh lun retire {A} --dead --dry-run`" in error.hint) == (new is None)
