@@ -14,6 +14,8 @@ from apply.host.kernel.nvme_connections import DISCOVERY_NQN
 from apply.options.nvme_boot_entries import remove_entry_command
 from apply.options.portals import canonical_approval
 from store.errors import UsageError
+from store.health.cells import STORAGE, Cell
+from store.replica.auth.members import Role
 from store.replica.feature_level import LEVEL_KEY, NVMEOF_LEVEL, level_value
 from tests.agent.host.storage.nvme_rig import NQN, peer_reports, thin_pool
 
@@ -76,6 +78,16 @@ async def test_an_admin_approves_each_pair_that_it_names(cluster):
     assert approved() == {f"{name}@{portal}" for name in (NQN, "nqn.other") for portal in PORTALS}
 
 
+@pytest.mark.anyio
+async def test_an_editor_writes_the_storage_but_approves_no_pair(memory_cluster):
+    cluster = memory_cluster("n1", "n2", roles={"n2": Role.EDITOR})
+    await cluster["n1"].writer.record({LEVEL_KEY: level_value(NVMEOF_LEVEL)})
+    await cluster.converged()
+    await write(cluster["n2"], CONNECTED)
+    keys = list(cluster["n2"].engine.replica.registers)
+    assert "storage/fabric" in keys and not any(key.startswith(PORTAL_PREFIX) for key in keys)
+
+
 @pytest.mark.parametrize(
     ("text", "canonical"),
     [(f"{NQN}@10.0.1.10", f"{NQN}@10.0.1.10:4420"), ("10.0.1.10", "10.0.1.10:3260"), (f"{NQN}@array", ""), ("iqn.a@10.0.1.10", "")],
@@ -101,6 +113,15 @@ async def test_a_dry_run_names_each_wait_that_gets_shorter(cluster):
         "on n1, I/O without a path will fail after 120 s instead of never"
         in (await write(n1, CONNECTED | {"nodes": "n1"}))[SHORTER].message
     )
+
+
+@pytest.mark.anyio
+async def test_the_wait_that_a_storage_reports_counts_if_its_connection_changes(cluster):
+    await write(cluster["n1"], CONNECTED)
+    await peer_reports(cluster, Cell(STORAGE, "fabric", "healthy", (), {"wait_seconds": 600}))
+    assert SHORTER not in await write(cluster["n1"], CONNECTED | {"comment": "x"}, True)
+    warning = (await write(cluster["n1"], CONNECTED | {"fast-io-fail-tmo": "300"}, True))[SHORTER]
+    assert "on n2, I/O without a path will fail after 300 s instead of after 600 s" in warning.message
 
 
 @pytest.mark.anyio

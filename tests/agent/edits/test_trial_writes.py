@@ -1,10 +1,12 @@
 """Writes that start or end a trial, and other writes during one."""
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
-from agent.edits.trial_writes import TrialInProgress, TrialRequest
+from agent.edits.draft import Draft
+from agent.edits.trial_writes import TrialInProgress, TrialRequest, check_independent, end_draft, start_draft
 from agent.edits.write_errors import ConflictOpen
 from agent.edits.writer import ExpectedDigests
 from agent.features.tasks.edits import create_task
@@ -12,9 +14,11 @@ from apply.tasks.task import Operation, Task
 from store.document import TRIAL_KEY
 from store.errors import PathmeshError
 from store.health.cells import NODE_FACTS, Cell
+from store.limits import limit
 from store.replica.auth.members import Role
 from store.replica.clocks import short_edit_id
 from store.replica.feature_level import LEVEL_KEY, TRIALS_LEVEL, level_value
+from tests.support.node_facts import node_facts_cell
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.anyio
@@ -188,3 +192,44 @@ async def test_continuing_one_trial_does_not_roll_out_a_rival_value_that_was_res
     await resolve(n1, A, TRIED.__ne__)
     own = next(trial for trial in n1.view.config.hold.trials if trial.author == "n1")
     assert (await n1.writer.end_trial(own.edit, abort=False)).after[A] == TRIED
+
+
+async def test_no_lun_is_retired_during_a_trial_of_another(cluster):
+    node = cluster["n1"]
+    await write(node, {B: TRIED}, "n1")
+    with pytest.raises(TrialInProgress, match="only a dead LUN"):
+        await create_task(node.view, node.writer, retirement(Operation.RETIRE))
+
+
+async def test_only_the_edit_of_the_trial_ends_it(cluster):
+    node = cluster["n1"]
+    await write(node, {A: TRIED}, "n1")
+    other = await write(node, {C: {}})
+    with pytest.raises(PathmeshError, match="not a trial in progress"):
+        await node.writer.end_trial(other.edit, abort=True)
+    assert node.view.config.hold is not None
+
+
+async def test_without_the_earlier_values_a_tried_key_can_be_changed_but_not_reverted(cluster):
+    node = cluster["n1"]
+    await write(node, {A: TRIED}, "n1")
+    hold, registers = replace(node.view.config.hold, sections=None, reverts={}), node.engine.replica.registers
+    check_independent(hold, node.view.config.document, Draft({A: BEFORE[A]}, BEFORE, (), ()))
+    with pytest.raises(PathmeshError) as caught:
+        end_draft(hold, registers, None, 10**6)
+    assert caught.value.code == "history-gone"
+    assert end_draft(hold, registers, hold.trials[0], 10**6).after[A] == TRIED
+
+
+async def test_an_older_node_below_the_level_needs_both_an_upgrade_and_the_level(memory_cluster):
+    node = memory_cluster("n1")["n1"]
+    node.runner.observe([node_facts_cell(level=TRIALS_LEVEL - 1)])
+    with pytest.raises(PathmeshError, match="not supported by n1") as caught:
+        await write(node, BEFORE, "n1")
+    assert f"`pathmesh cluster level --raise {TRIALS_LEVEL}`" in caught.value.hint
+
+
+def test_the_record_of_a_trial_counts_towards_the_keys_of_its_edit():
+    changes = {f"wwid/{number}": None for number in range(limit("edit_keys"))}
+    with pytest.raises(PathmeshError, match="too large for one trial"):
+        start_draft(Draft(changes, {}, (), ()), TrialRequest(["n1"], 60), 10**9)

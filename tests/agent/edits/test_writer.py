@@ -11,12 +11,16 @@ from agent.edits.write_errors import ConflictOpen, EditRejected, StaleDigest
 from agent.edits.writer import ExpectedDigests
 from apply.config.host_facts import ArrayModel
 from apply.config.model import Model, build_model
+from store.codes.cluster import NODE_TOO_OLD
 from store.document import OVERRIDES, WWID_PREFIX
-from store.errors import ConflictError, PathmeshError, UsageError
-from store.health.cells import MULTIPATH_MAP
+from store.errors import ConflictError, PathmeshError, UnavailableError, UsageError
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 from store.limits import limit
 from store.replica.auth.members import Role
 from store.section_config import config_digest, text_digest
+from tests.agent.edits.refusals import refused
+from tests.agent.edits.reporting import lun_cell, reporting
+from tests.support.stand_ins import make_writer
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -412,3 +416,31 @@ async def test_warnings_and_errors_name_a_lun_by_its_alias(memory_cluster: Any) 
     assert caught.value.message.startswith(f"LUN data ({A}): ") and caught.value.problems[0].key == KEY
     removed = await node.writer.change({KEY: None}, ExpectedDigests())
     assert [warning.message.partition(":")[0] for warning in removed.warnings] == [f"LUN data ({A})"]
+
+
+async def test_the_configuration_is_emptied_only_on_request(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    await node.writer.change({KEY: {}}, ExpectedDigests())
+    with refused(node, "no-section"):
+        await node.writer.replace({}, ExpectedDigests())
+    await node.writer.replace({}, ExpectedDigests(), may_empty=True)
+    assert not node.view.config.document
+
+
+async def test_no_write_is_accepted_while_the_disk_hangs(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    writer = make_writer(node.engine, node.runner, node.view, hang_error=lambda: UnavailableError("the disk hangs", code="disk-hangs"))
+    with refused(node, "disk-hangs", "nothing was written"):
+        await writer.change({KEY: {}}, ExpectedDigests())
+
+
+async def test_no_map_is_renamed_on_a_node_that_is_too_old(memory_cluster: Any) -> None:
+    node = await reporting(memory_cluster, n1=[], n2=[Cell(NODE_FACTS, "node", "healthy"), lun_cell(wwid=A, alias="a")])
+    await node.writer.change({KEY: {"alias": "a"}}, ExpectedDigests())
+    with refused(node, NODE_TOO_OLD):
+        await node.writer.change({KEY: {"alias": "b"}}, ExpectedDigests())
+
+
+def test_taking_one_side_is_not_advised_for_a_section_that_may_be_merged() -> None:
+    assert "--take" not in ConflictOpen(KEY).hint
+    assert "`pathmesh resolve overrides --take N`" in ConflictOpen(OVERRIDES).hint

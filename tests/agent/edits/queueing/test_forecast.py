@@ -147,6 +147,7 @@ async def test_a_shorter_time_is_noted_for_a_map_in_an_outage(memory_cluster, be
         (retry(60), retry(5), [map_cell(queueing="off")]),
         (retry(60), retry(5), [facts(mode="monitor")]),
         (retry(60), retry(5), [facts(series="0.2")]),
+        (retry(60), retry(5), [facts(series="")]),
         (retry(5), retry(4), [map_cell(**WORKING), keeping("conflict")]),
         (retry(5), retry(4, DEFAULTS), [keeping("outage")]),
     ],
