@@ -28,19 +28,19 @@ _MAX_LISTED = 8
 
 def nvme_warnings(before: Document, after: Document, changes: Changes, cells: ReportedCells) -> Iterator[Finding]:
     """Yield each wait that gets shorter or has no effect, and each node that will defer its first connect. None is a refusal."""
-    written = {key: document[key] for document in (before, after) for key in changes if document.get(key, {}).get("type") == Scope.NVMEOF}
+    written = [document[key] for document in (before, after) for key in changes if document.get(key, {}).get("type") == Scope.NVMEOF]
     if not written:
         return
     old = _storages(before)
     new = _storages(after)
-    names = {options.get("subsysnqn") for options in written.values()}
+    names = {options.get("subsysnqn") for options in written}
     nodes_by_change: dict[tuple[str, int, int], list[str]] = {}
     managing = [node for node in cells.node_names() if not cells.node_facts(node).monitor_only]
     yield from _overridden_waits([storage for storage in new if storage.options.get("subsysnqn") in names], managing)
     for node in managing:
         previous = _connected_on(node, old)
         for name, (storage, target) in _connected_on(node, new).items():
-            if name not in names or previous.get(name) == (storage, target):
+            if previous.get(name) == (storage, target):
                 continue
             wait = _reported_wait(cells, node, name, old)
             if wait is None and name in previous:

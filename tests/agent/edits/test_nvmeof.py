@@ -116,6 +116,15 @@ async def test_a_dry_run_names_each_wait_that_gets_shorter(cluster):
 
 
 @pytest.mark.anyio
+async def test_a_subsystem_that_loses_the_storage_with_the_longer_wait_is_named(cluster):
+    n1 = cluster["n1"]
+    await write(n1, CONNECTED | {"fast-io-fail-tmo": "off"})
+    await n1.writer.change({"storage/db": CONNECTED | {"fast-io-fail-tmo": "30"}}, ExpectedDigests())
+    warnings = await write(n1, CONNECTED | {"fast-io-fail-tmo": "off", "subsysnqn": "nqn.other"}, True)
+    assert "will fail after 30 s instead of never" in warnings[SHORTER].message
+
+
+@pytest.mark.anyio
 async def test_the_wait_that_a_storage_reports_counts_if_its_connection_changes(cluster):
     await write(cluster["n1"], CONNECTED)
     await peer_reports(cluster, Cell(STORAGE, "fabric", "healthy", (), {"wait_seconds": 600}))
