@@ -77,6 +77,8 @@ def _virtual_port_doubt(san: San, port: str, part: Part) -> Caveat | None:
     if cannot_share or not san.arrays.profile(part.port).family.virtual_ports or san.are_stated_independent([port], [part.port]):
         return None
     doubt = _controller_doubt(san, port, [part.port])
+    if doubt is None and san.labels_controller(part.port):  # The label of either port overrides the family's rule.
+        doubt = _controller_doubt(san, part.port, [port])
     controller = san.controller_of(port)[0]
     if doubt is None or not controller or controller != san.controller_of(part.port)[0]:
         return doubt

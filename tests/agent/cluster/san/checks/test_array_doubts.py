@@ -38,6 +38,15 @@ def test_ports_that_may_be_virtual_need_different_controllers_or_a_statement(own
     assert array_doubt(site.san(), port, san.by_id[stopped]) is None
 
 
+@pytest.mark.parametrize(("controller", "code"), [("node-0002", "virtual-port"), ("left", None)])
+def test_a_label_overrides_the_rule_whichever_of_two_ports_is_stopped(controller, code):
+    ports = [ArrayPort(f"fc:500507680140000{unit}", "IBM", "2145", f"500507680100000{unit}") for unit in (1, 2)]
+    first, second = (port.id for port in ports)
+    san = one_node(working(("fc:1", first), ("fc:1", second)), ports=ports, labels={first: PortLabel(controller=controller)})
+    doubts = [array_doubt(san, remaining, san.by_id[stopped]) for remaining, stopped in ((first, second), (second, first))]
+    assert [doubt and doubt.code for doubt in doubts] == [code, code]
+
+
 def test_a_portal_of_another_array_is_independent_although_its_controller_has_the_same_name():
     stopped, without_paths = "iscsi:10.0.1.1:3260", "iscsi:10.0.2.1:3260"
     labels = {stopped: PortLabel(controller="left", array="one"), without_paths: PortLabel(controller="left", array="two")}
