@@ -27,8 +27,6 @@ PORT = 7777
 BOOT_SECONDS = 300.0
 MEMORY_MIB = 320
 """Enough for a guest that runs an agent, the array and LVM. With less, its kernel drops iSCSI connections for lack of memory."""
-_WITHOUT_PREEMPTION = ("chrt", "--batch", "0")
-"""A guest's kernel and its programs wake each other at every system call. If the woken one preempted the other, they would switch twice."""
 _LENGTH = struct.Struct(">I")
 
 
@@ -81,7 +79,7 @@ class Guest:
         taps = self.network.plug(self.number)
         links = [f"vec{net}:transport=tap,ifname={tap},depth=64,gro=1" for net, tap in enumerate(taps)]
         command = [
-            *_WITHOUT_PREEMPTION, *self.network.inside, str(image.kernel), f"mem={memory_mib}M", f"umid={self.name}",
+            *self._scheduling(), *self.network.inside, str(image.kernel), f"mem={memory_mib}M", f"umid={self.name}",
             f"uml_dir={self.directory}/uml", f"ubd0={self.directory / 'disk.cow'},{image.disk}", f"root={root}", "rw",
             "init=/sbin/lab-boot", f"lab.share={self.share}", *self.lab_arguments(multipathd=multipathd), *links, "con=null",
             "con0=null,fd:1", "quiet", "panic=0", *([f"initrd={early}"] if early else []),
@@ -89,6 +87,17 @@ class Guest:
         (self.directory / "uml").mkdir(exist_ok=True)
         # The guest's memory is a file, which must be on a file system that allows execution.
         self.launch(command, {**processor.environment(), "TMPDIR": str(memory_directory(self.directory, memory_mib))})
+
+    def _scheduling(self) -> list[str]:
+        """Return the command prefix that selects the guest's core and policy.
+
+        The kernel and its programs take turns at every system call. That is much faster on one core, and without preemption.
+        """
+        cores = sorted(os.sched_getaffinity(0))
+        # Parallel tests must not share a core while another is idle, because their boots then exceed systemd's timeouts.
+        worker = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw")
+        first = int(worker) if worker.isdecimal() else os.getpid()
+        return ["taskset", "--cpu-list", str(cores[(first + self.number) % len(cores)]), "chrt", "--batch", "0"]
 
     def lab_arguments(self, *, multipathd: bool) -> list[str]:
         """Return the words of the kernel's command line that `guest/init` reads."""

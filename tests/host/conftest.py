@@ -6,7 +6,6 @@ directory on the machine, or depend on the tests of another file.
 """
 
 import contextlib
-import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
@@ -63,21 +62,6 @@ def real_host(release: str) -> None:
     skip_or_fail(why_not(release))
 
 
-@contextmanager
-def one_core_per_worker() -> Iterator[None]:
-    """Run the processes that are started in this context on the core that belongs to this pytest-xdist worker.
-
-    A guest's kernel and its programs take turns at every system call, which costs about 15 % less CPU time on a single core.
-    """
-    cores, worker = sorted(os.sched_getaffinity(0)), os.environ.get("PYTEST_XDIST_WORKER")
-    if worker is not None:
-        os.sched_setaffinity(0, {cores[int(worker.removeprefix("gw")) % len(cores)]})
-    try:
-        yield
-    finally:
-        os.sched_setaffinity(0, cores)
-
-
 @pytest.fixture(scope="session")
 def share(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The copy of the code that the guests of all tests run."""
@@ -92,8 +76,7 @@ def guests(tmp_path: Path, release: str, share: Path) -> LogOn:
 
     @contextmanager
     def boot(*names: str, systemd: bool = False) -> Iterator[list[Node]]:
-        placement = one_core_per_worker() if len(names) == 1 else contextlib.nullcontext()
-        with placement, running(tmp_path / "lab", list(names), release, systemd=systemd, share=share) as lab:
+        with running(tmp_path / "lab", list(names), release, systemd=systemd, share=share) as lab:
             nodes = [Node(guest) for guest in lab.guests]
             try:
                 yield nodes
@@ -114,8 +97,7 @@ def booting(tmp_path: Path, release: str) -> Callable[..., AbstractContextManage
 
     @contextmanager
     def boot(*names: str, kind: type[BootingLab] = BootingLab) -> Iterator[BootingLab]:
-        placement = one_core_per_worker() if len(names) == 1 else contextlib.nullcontext()
-        with placement, running(tmp_path / "lab", list(names), release, kind=kind) as lab:
+        with running(tmp_path / "lab", list(names), release, kind=kind) as lab:
             assert isinstance(lab, BootingLab)
             try:
                 yield lab

@@ -1,7 +1,6 @@
 """A guest that boots and reboots like a real host, and the node that runs in it from the Debian package."""
 
 import contextlib
-import os
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from pathlib import Path
@@ -39,19 +38,10 @@ class BootingGuest(Guest):
         return [*super().lab_arguments(multipathd=multipathd), "lab.host=on", "ssl=null", "pty.legacy_count=0", "systemd.show_status=1"]
 
     def launch(self, command: Sequence[str], env: Mapping[str, str]) -> None:
-        super().launch(["nice", f"--adjustment={NICE}", *self._placement(), *command], env)
+        super().launch(["nice", f"--adjustment={NICE}", *command], env)
         # With autogroups, a nice value counts only within the guest's own session. See sched(7).
         with contextlib.suppress(OSError):
             Path(f"/proc/{self.pid}/autogroup").write_text(str(NICE))
-
-    def _placement(self) -> list[str]:
-        """Return the command prefix that selects the guest's cores."""
-        # The kernel and its programs take turns at every system call, which is much faster on a single core.
-        cores = sorted(os.sched_getaffinity(0))
-        # Parallel tests must not share a core while another is idle, because their boots then exceed systemd's timeouts.
-        worker = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw")
-        first = int(worker) if worker.isdecimal() else os.getpid()
-        return ["taskset", "--cpu-list", str(cores[(first + self.number) % len(cores)])]
 
     def power_on(self) -> None:
         """Start the guest from the lab's disk, without waiting for it."""

@@ -28,9 +28,6 @@ class NvmeGuest(BootingGuest):
         own = ["lab.udev=off"] if self.is_array else ["lab.host=on", "lab.nvme=on", "systemd.show_status=1"]
         return [*Guest.lab_arguments(self, multipathd=False), *own, "panic=0"]
 
-    def _placement(self) -> list[str]:
-        return []
-
     def restart(self, *, power_cut: bool = False) -> None:
         if not power_cut:
             self._shut_down_for_reboot()
