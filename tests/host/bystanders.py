@@ -17,6 +17,7 @@ import time
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.booting.array import PORTALS
 from scripts.hostlab.booting.host import STEPS, Boot
@@ -189,8 +190,10 @@ class Bystanders:
             stalled = self._stalled_writers()
             print(f"{time.monotonic() - began:5.1f} s: {step}", flush=True)
             self._assert_nothing_ended(step)
-            assert not stalled, f"{step} has blocked: {', '.join(stalled)}"
+            with judging_writes():
+                assert not stalled, f"{step} has blocked: {', '.join(stalled)}"
 
+    @judging_writes()
     def _assert_nothing_ended(self, step: str = "the previous step") -> None:
         ended = sorted(self._expected - self._state())
         assert not ended, f"{step} has ended: {', '.join(ended)}"

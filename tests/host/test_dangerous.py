@@ -10,6 +10,7 @@ import pytest
 
 from scripts.cluster.client import Answer
 from scripts.cluster.nodes import wait_for
+from scripts.hostlab.image import RELEASES
 from scripts.hostlab.node import CONF_DIR, Node, begin, wait_in_sync, wanted
 from scripts.hostlab.san import lun
 from tests.host.releases import on_both_releases
@@ -183,34 +184,32 @@ def codes(answer: Answer) -> set[str]:
     return {problem["code"] for problem in answer.json.get("problems", ())} | {answer.json["code"]}
 
 
-@on_both_releases(nightly="trixie")
-def test_edits_that_would_break_maps(host: Callable[[], AbstractContextManager[Host]]) -> None:
-    with host() as there:
-        node, wrong = there.node, []
-        before = node.get("/v1/status")["config"]
-        edits = [(f"wwids/{HELD}", "alias", alias, code) for alias, code in REFUSED_ALIASES.items()]
-        edits += [("defaults", *option.split("=", 1), code) for option, code in REFUSED_DEFAULTS.items()]  # type: ignore[misc]
-        edits += [(f"wwids/{HELD}", *option.split("=", 1), code) for option, code in REFUSED_OF_A_LUN.items()]  # type: ignore[misc]
-        for section, option, value, code in edits:
-            answer = there.set(section, option, value)
-            if answer.status != 422 or code not in codes(answer):
-                wrong.append(f"{section} {option}={value!r}: {answer.status} {answer.body.decode()[:300]}, not {code}")
-        assert not wrong, "\n".join(wrong)
-        for alias in ("", "a\\b"):
-            done = node.run("lun", "set", HELD, f"alias={alias}", check=False)
-            assert done.code in (1, 2) and done.err.startswith("pathmesh: "), done
-        assert node.get("/v1/status")["config"] == before
-        assert there.unchanged() == ""
+def check_edits_that_would_break_maps(there: Host) -> None:
+    node, wrong = there.node, []
+    before = node.get("/v1/status")["config"]
+    edits = [(f"wwids/{HELD}", "alias", alias, code) for alias, code in REFUSED_ALIASES.items()]
+    edits += [("defaults", *option.split("=", 1), code) for option, code in REFUSED_DEFAULTS.items()]  # type: ignore[misc]
+    edits += [(f"wwids/{HELD}", *option.split("=", 1), code) for option, code in REFUSED_OF_A_LUN.items()]  # type: ignore[misc]
+    for section, option, value, code in edits:
+        answer = there.set(section, option, value)
+        if answer.status != 422 or code not in codes(answer):
+            wrong.append(f"{section} {option}={value!r}: {answer.status} {answer.body.decode()[:300]}, not {code}")
+    assert not wrong, "\n".join(wrong)
+    for alias in ("", "a\\b"):
+        done = node.run("lun", "set", HELD, f"alias={alias}", check=False)
+        assert done.code in (1, 2) and done.err.startswith("pathmesh: "), done
+    assert node.get("/v1/status")["config"] == before
+    assert there.unchanged() == ""
 
-        node.run("lun", "set", HELD, f"alias={LONGEST}")
-        wait_in_sync([node])
-        assert node.maps()[HELD] == LONGEST, "the longest alias is a name like any other, also of a map in use"
-        swap = [{"key": f"wwid/{HELD}", "set": {"alias": "unused"}}, {"key": f"wwid/{UNUSED}", "set": {"alias": LONGEST}}]
-        body = {"changes": swap, "reason": "swap"}
-        answer = node.ask("POST", "/v1/config/edits", body, if_match=node.ask("GET", "/v1/config", accept="text/plain").digest)
-        assert answer.status == 200, answer
-        wait_in_sync([node])
-        assert node.maps() == {HELD: "unused", UNUSED: LONGEST}, "names are swapped on the live maps"
+    node.run("lun", "set", HELD, f"alias={LONGEST}")
+    wait_in_sync([node])
+    assert node.maps()[HELD] == LONGEST, "the longest alias is a name like any other, also of a map in use"
+    swap = [{"key": f"wwid/{HELD}", "set": {"alias": "unused"}}, {"key": f"wwid/{UNUSED}", "set": {"alias": LONGEST}}]
+    body = {"changes": swap, "reason": "swap"}
+    answer = node.ask("POST", "/v1/config/edits", body, if_match=node.ask("GET", "/v1/config", accept="text/plain").digest)
+    assert answer.status == 200, answer
+    wait_in_sync([node])
+    assert node.maps() == {HELD: "unused", UNUSED: LONGEST}, "names are swapped on the live maps"
 
 
 @on_both_releases(nightly="bookworm")
@@ -251,29 +250,40 @@ def test_overrides_that_would_break_maps(host: Callable[[], AbstractContextManag
         assert there.unchanged() == ""
 
 
-@on_both_releases(nightly="trixie")
-@pytest.mark.parametrize("names", [SAMPLE_FILES, pytest.param(OTHER_FILES, marks=pytest.mark.nightly)], ids=["sample", "others"])
-def test_foreign_drop_ins_that_would_break_maps(host: Callable[[], AbstractContextManager[Host]], names: tuple[str, ...]) -> None:
+def check_foreign_drop_ins(there: Host, names: tuple[str, ...]) -> None:
     """Local files cannot be refused. They are reported, a map in use survives them, and the host recovers when they are removed."""
+    node, wrong = there.node, []
+    for what in names:
+        text, code = LOCAL_FILES[what]
+        node.guest.write(LOCAL, text)
+        node.reconfigure()
+        if code:
+            # In the first half minute, the disks count as still arriving, and a missing map is no error.
+            wait_for(f"{what} is reported as {code}", lambda code=code: code in codes_of_an_apply(node), 45, 1)
+        elif (found := codes_of_an_apply(node)) or there.unchanged():
+            wrong.append(f"{what}: {there.unchanged()} {found}")
+        if f"mpath-{HELD}" not in node.guest.run("dmsetup info -c --noheadings -o uuid").out.split():
+            wrong.append(f"{what}: the map in use is gone")
+        node.guest.run(f"rm {LOCAL}")
+        node.reconfigure()
+        node.ask("POST", "/v1/apply")
+        try:
+            wait_in_sync([node])
+            wait_for("everything is as before", lambda: there.unchanged() == "", 45, 0.2)
+        except AssertionError as fault:
+            wrong.append(f"{what}, gone again: {there.unchanged()} {fault}")
+    assert not wrong, "\n".join(wrong)
+
+
+@on_both_releases(nightly="trixie")
+def test_foreign_drop_ins_and_edits_that_would_break_maps(host: Callable[[], AbstractContextManager[Host]]) -> None:
     with host() as there:
-        node, wrong = there.node, []
-        for what in names:
-            text, code = LOCAL_FILES[what]
-            node.guest.write(LOCAL, text)
-            node.reconfigure()
-            if code:
-                # In the first half minute, the disks count as still arriving, and a missing map is no error.
-                wait_for(f"{what} is reported as {code}", lambda code=code: code in codes_of_an_apply(node), 45, 1)
-            elif (found := codes_of_an_apply(node)) or there.unchanged():
-                wrong.append(f"{what}: {there.unchanged()} {found}")
-            if f"mpath-{HELD}" not in node.guest.run("dmsetup info -c --noheadings -o uuid").out.split():
-                wrong.append(f"{what}: the map in use is gone")
-            node.guest.run(f"rm {LOCAL}")
-            node.reconfigure()
-            node.ask("POST", "/v1/apply")
-            try:
-                wait_in_sync([node])
-                wait_for("everything is as before", lambda: there.unchanged() == "", 45, 0.2)
-            except AssertionError as fault:
-                wrong.append(f"{what}, gone again: {there.unchanged()} {fault}")
-        assert not wrong, "\n".join(wrong)
+        check_foreign_drop_ins(there, SAMPLE_FILES)
+        check_edits_that_would_break_maps(there)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_other_foreign_drop_ins(host: Callable[[], AbstractContextManager[Host]]) -> None:
+    with host() as there:
+        check_foreign_drop_ins(there, OTHER_FILES)

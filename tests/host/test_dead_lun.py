@@ -5,6 +5,7 @@ One guest is its own array, and runs the agent under the shipped unit. The same 
 
 from contextlib import contextmanager
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.node import begin, wait_cells, wait_in_sync
 from scripts.hostlab.san import SharedArray, log_in, lun
@@ -58,6 +59,7 @@ def reused_numbers(array, first):
         checksums[wwid] = array.checksum(wwid)
         array.map(number, wwid)
 
+    @judging_writes()
     def assert_untouched():
         assert {wwid: array.checksum(wwid) for wwid in checksums} == checksums
 

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.node import CONF_DIR, WWIDS, Node, make_cluster, wait_in_sync
 from scripts.hostlab.san import lun
@@ -33,6 +34,7 @@ def test_maps_in_use_keep_their_names_while_luns_come_and_go(guests: Callable[..
         guest.start(["sh", "-c", WORK], "/var/log/work.log")
         table = guest.run(f"dmsetup table {name}; dmsetup info -c --noheadings -o major,minor,uuid {name}").out
 
+        @judging_writes()
         def unharmed(step: str) -> None:
             """Assert that the device, its name and its table are unchanged, and that writes to it succeed."""
             assert n1.maps()[ROOT] == name, step

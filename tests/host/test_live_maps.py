@@ -6,6 +6,7 @@ from contextlib import AbstractContextManager
 
 import pytest
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.node import CONF_DIR, Node, begin, wait_cells, wait_in_sync
 from scripts.hostlab.san import lun
@@ -63,6 +64,8 @@ def test_map_properties_lost_through_an_edit_are_restored(guests: Callable[..., 
         wait_in_sync(nodes)
         wait_for("all that was set is in effect", lambda: "round-robin" in n1.guest.run("dmsetup table vms", check=False).out, 30)
 
+        check_that_a_daemon_behind_its_socket_unit_is_not_started(n1)
+
 
 @pytest.mark.parametrize("release", ["trixie"])
 def test_queued_io_stays_queued(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
@@ -91,14 +94,16 @@ def test_queued_io_stays_queued(guests: Callable[..., AbstractContextManager[lis
         ):
             n1.run(*words)
             wait_in_sync(nodes)
-            assert n1.guest.run('multipathd show map data raw format "%Q"').out.strip() == "on", words
-            assert features(n1, "data") == "1 queue_if_no_path", words
+            with judging_writes():
+                assert n1.guest.run('multipathd show map data raw format "%Q"').out.strip() == "on", words
+                assert features(n1, "data") == "1 queue_if_no_path", words
         wait_for("the cell reports it", lambda: "io-hangs" in n1.lun(MANAGED)["nodes"]["n1"]["flags"], 30)
         assert "queueing-kept" in {note["code"] for note in n1.apply()["notes"]}
-        assert n1.guest.exists(f"/proc/{writer}"), n1.guest.read("/var/log/dd.log")
-        for device in devices:
-            n1.san.online(device)
-        wait_for("the write came through", lambda: "1+0 records out" in n1.guest.read("/var/log/dd.log"), 60)
+        with judging_writes():
+            assert n1.guest.exists(f"/proc/{writer}"), n1.guest.read("/var/log/dd.log")
+            for device in devices:
+                n1.san.online(device)
+            wait_for("the write came through", lambda: "1+0 records out" in n1.guest.read("/var/log/dd.log"), 60)
         assert features(n1, "data") == "1 queue_if_no_path", "the paths may fail again"
         wait_for("the array's handler is back", lambda: n1.guest.run(handler).out.strip() == "1 alua", 90)
 
@@ -128,19 +133,15 @@ def test_queueing_that_a_restart_without_paths_has_lost_is_reported(guests: Call
         n1.run("node", "maintenance", "n1", "off", "--wait=50s")
 
 
-def test_a_daemon_behind_its_socket_unit_is_not_started(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+def check_that_a_daemon_behind_its_socket_unit_is_not_started(n1: Node) -> None:
     """If `multipathd.socket` is enabled, systemd listens in place of a stopped daemon."""
-    with guests("n1") as nodes:
-        (n1,) = nodes
-        n1.san.up(1)
-        begin(nodes, ("lun", "add", MANAGED))
-        wait_cells(nodes, MANAGED, "healthy")
-        n1.guest.run("kill $(pidof multipathd) && while pidof multipathd; do sleep 0.1; done")
-        n1.guest.start(["python3", "-c", LISTENS], "/var/log/listens.log")
-        wait_cells(nodes, MANAGED, "unknown", {"n1": "unknown"})
-        n1.run("defaults", "set", "max-fds=4096")
-        wait_for("apply reports why it is waiting", lambda: n1.codes() == {"daemon-down"}, 30)
-        assert n1.guest.read("/var/log/listens.log").splitlines() == ["listens"]
+    wait_cells([n1], MANAGED, "healthy")
+    n1.guest.run("kill $(pidof multipathd) && while pidof multipathd; do sleep 0.1; done")
+    n1.guest.start(["python3", "-c", LISTENS], "/var/log/listens.log")
+    wait_cells([n1], MANAGED, "unknown", {"n1": "unknown"})
+    n1.run("defaults", "set", "max-fds=8192")
+    wait_for("apply reports why it is waiting", lambda: n1.codes() == {"daemon-down"}, 30)
+    assert n1.guest.read("/var/log/listens.log").splitlines() == ["listens"]
 
 
 LISTENS = """

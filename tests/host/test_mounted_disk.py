@@ -5,6 +5,7 @@ from contextlib import AbstractContextManager
 
 import pytest
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.node import WWIDS, Node, begin, make_cluster, wait_in_sync
 from scripts.hostlab.san import lun
@@ -20,7 +21,7 @@ class Disk:
         self.node = node
         node.allow_by_hand(ROOT)
         device = node.disk(ROOT)
-        node.guest.run(f"mkfs.ext4 -q {device} && mkdir -p /srv && mount {device} /srv")
+        node.guest.run(f"mkfs.ext4 -qF {device} && mkdir -p /srv && mount {device} /srv")
         node.guest.run(f"echo '{device} /srv ext4 defaults 0 0' >> /etc/fstab; echo begin > /srv/log; cp {WWIDS} /root/wwids.before")
         self.before = self.identity()
         self.steps = ["begin"]
@@ -29,6 +30,7 @@ class Disk:
         """Return the name, device number and UUID of the map. The mount depends on them, so they must never change."""
         return self.node.guest.run(f"dmsetup info -c --noheadings -o name,major,minor,uuid -u mpath-{ROOT}").out.strip()
 
+    @judging_writes()
     def check(self, step: str) -> None:
         """Assert that the same device is still mounted, writable and readable, and that its allow-list line has not moved."""
         guest = self.node.guest
@@ -108,7 +110,8 @@ def test_a_map_keeps_its_name_while_in_use(guests: Callable[..., AbstractContext
         def stays(step: str) -> None:
             wait_for(f"{step}: the retained name is reported", lambda: "prune-deferred" in n1.codes(), 45)
             assert n1.maps()[ROOT] == "rootdisk", step
-            n1.guest.run("echo more >> /srv/log && sync")
+            with judging_writes():
+                n1.guest.run("echo more >> /srv/log && sync")
 
         n1.run("lun", "set", ROOT, "disable=1")
         stays("disabled")
@@ -128,22 +131,22 @@ def test_a_map_keeps_its_name_while_in_use(guests: Callable[..., AbstractContext
         wait_for("no managed file is left", lambda: not n1.drop_ins() and n1.maps().get(ROOT) == ROOT, 45)
         assert n1.allowed() == {ROOT}
 
+        check_that_a_blacklist_is_refused_and_a_local_one_is_overridden(n1)
 
-def test_a_blacklist_of_the_map_is_refused_and_a_local_one_is_overridden(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+
+def check_that_a_blacklist_is_refused_and_a_local_one_is_overridden(n1: Node) -> None:
     """A local `blacklist { wwid ".*" }` hides every LUN without an exception. Managed LUNs always have one."""
-    with guests("n1") as nodes:
-        (n1,) = nodes
-        n1.san.up(2)
-        disk = Disk(n1)
-        n1.guest.write("/etc/multipath.conf", f'blacklist {{\n\twwid ".*"\n}}\nblacklist_exceptions {{\n\twwid "^{ROOT}$"\n}}\n')
-        n1.reconfigure()
-        begin(nodes, ("lun", "add", OTHER))
-        wait_for("the LUN has a map in spite of the blacklist", lambda: OTHER in n1.maps(), 30)
-        disk.check("a local blacklist of everything")
-        done = n1.run("overrides", "set", "-", stdin='blacklist {\n\tdevnode "^sd"\n}\n', check=False)
-        assert done.code != 0 and "devnode" in done.err, done
-        assert OTHER in n1.maps()
-        disk.check("a refused blacklist")
+    disk = Disk(n1)
+    n1.guest.write("/etc/multipath.conf", f'blacklist {{\n\twwid ".*"\n}}\nblacklist_exceptions {{\n\twwid "^{ROOT}$"\n}}\n')
+    n1.reconfigure()
+    n1.run("lun", "add", OTHER)
+    wait_in_sync([n1])
+    wait_for("the LUN has a map in spite of the blacklist", lambda: OTHER in n1.maps(), 30)
+    disk.check("a local blacklist of everything")
+    done = n1.run("overrides", "set", "-", stdin='blacklist {\n\tdevnode "^sd"\n}\n', check=False)
+    assert done.code != 0 and "devnode" in done.err, done
+    assert OTHER in n1.maps()
+    disk.check("a refused blacklist")
 
 
 @pytest.mark.nightly
