@@ -7,7 +7,7 @@ The folder of tests that mirrors a module catches most of its mutants, so the ot
 import math
 import os
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import PurePosixPath
 
 from scripts.mutation.conditions import Condition
@@ -18,6 +18,7 @@ SECONDS_PER_CONDITION = 12.0
 TRACE_TIMEOUT_SECONDS = 120
 _SHORTEST_TIMEOUT_SECONDS = 10
 _TIMEOUT_FACTOR = 5
+_REPORT_EVERY = 100
 
 
 class Search:
@@ -50,8 +51,13 @@ class Search:
         reaching: defaultdict[int, list[Result]] = defaultdict(list)
         self._forks.complete(self._trace(tuple(of_file), reaching) for of_file in by_file.values())
         self.reached.update(reaching)
-        self._report(f"Making {len(reaching):,} conditions false, one at a time.")
-        self._forks.complete(self._catch(number, self._choose(number, reaching[number])) for number in sorted(reaching))
+        self._forks.complete(self._mutations(reaching))
+
+    def _mutations(self, reaching: Mapping[int, Sequence[Result]]) -> Iterator[Job]:
+        for position, number in enumerate(sorted(reaching)):
+            if position % _REPORT_EVERY == 0:
+                self._report(f"Making condition {position + 1:,} of {len(reaching):,} false.")
+            yield self._catch(number, self._choose(number, reaching[number]))
 
     def _trace(self, tests: tuple[int, ...], reaching: defaultdict[int, list[Result]]) -> Job:
         while tests:
