@@ -1,6 +1,7 @@
 """The demo: a loopback cluster with simulated hosts, for exploring or for running the acceptance scenario."""
 
 import argparse
+import contextlib
 import os
 import sys
 import time
@@ -11,6 +12,7 @@ from agent.demo.directory import demo_directory
 from agent.demo.run import announce, end_with, invalid_option, run_demo, until_interrupted
 from agent.demo.setups.catalogue import SETUPS
 from agent.demo.stop_signals import is_stop_requested, record_stop_signals
+from scripts.cluster.forked import ForkingLauncher
 from scripts.cluster.nodes import PATHMESH, Cluster, running
 from scripts.cluster.scenario import Scenario, load_sample, write_sample_luns
 from store.errors import PathmeshError
@@ -64,7 +66,9 @@ def main() -> int:
 def run_acceptance(cluster: Cluster) -> None:
     """Run the acceptance scenario. Raises AssertionError if it fails."""
     began, directory = time.monotonic(), cluster.nodes[0].directory.parent.resolve()
-    with running(cluster):
+    for node in cluster.nodes:
+        node.launcher = ForkingLauncher(*node.launcher)
+    with contextlib.closing(ForkingLauncher.server), running(cluster):
         print(f"   {len(cluster.nodes)} nodes joined into one cluster in {directory}  ({time.monotonic() - began:.1f} s)", flush=True)
         if not Scenario(cluster).play(lambda line: print(line, flush=True)):
             raise AssertionError(f"kept {directory}")

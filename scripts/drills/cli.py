@@ -11,9 +11,10 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
+from scripts.cluster.forked import ForkServer
 from scripts.drills.catalogue import DRILLS, sample
 from scripts.drills.drill import Drill
-from scripts.drills.runner import run_drill
+from scripts.drills.runner import drill_environment, run_drill
 
 
 def main() -> int:
@@ -30,14 +31,19 @@ def main() -> int:
     if options.list:
         print("\n".join(f"{drill.number:2} {drill.name:20} {drill.promised}" for drill in DRILLS.values()))
         return 0
-    drills = [drill for drill in DRILLS.values() if options.all or drill.name in options.names] or sample(options.seed)
+    selected = [drill for drill in DRILLS.values() if options.all or drill.name in options.names]
+    # Only a sample forks its agents. Other runs measure an agent's real start and memory.
+    server = None if selected else ForkServer(drill_environment())
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     root, status = Path(tempfile.mkdtemp(prefix="pathmesh-faults-")), 130
     try:
-        status = run_drills(drills, root, options.seed, options.jobs)
+        status = run_drills(selected or sample(options.seed), root, options.seed, options.jobs, server)
     except KeyboardInterrupt:
         print("faults: interrupted", file=sys.stderr)
+    finally:
+        if server is not None:
+            server.close()
     if status == 1:
         print(f"faults: kept {root}", file=sys.stderr)
     else:
@@ -45,11 +51,12 @@ def main() -> int:
     return status
 
 
-def run_drills(drills: list[Drill], root: Path, seed: int, jobs: int) -> int:
+def run_drills(drills: list[Drill], root: Path, seed: int, jobs: int, server: ForkServer | None = None) -> int:
     """Run the drills, printing a line as each one ends and then a summary. Return 1 if any drill failed."""
     started, stop, pool = time.monotonic(), threading.Event(), ThreadPoolExecutor(jobs)
     try:
-        running = {pool.submit(run_drill, drill, root, seed, stop): drill for drill in sorted(drills, key=lambda drill: not drill.long)}
+        longest_first = sorted(drills, key=lambda drill: not drill.long)
+        running = {pool.submit(run_drill, drill, root, seed, stop, server): drill for drill in longest_first}
         for future in as_completed(running):
             print(running[future].format_result(future.result()), flush=True)
     finally:

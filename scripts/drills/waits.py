@@ -40,8 +40,11 @@ def create_join_token(node: Node, **body: str | int) -> str:
 
 def command(node: Node, *args: str, prefix: tuple[str, ...] = ()) -> str:
     """Run a `pathmesh` command that must succeed, and return all of its output. `prefix` is prepended to the command line."""
-    line = [*prefix, str(PATHMESH), "--config", str(node.directory / "pathmesh.toml"), "--socket", str(node.socket), *args]
-    result = subprocess.run(line, capture_output=True, text=True, timeout=DRILL_WAIT_SECONDS, check=False)
+    if prefix:
+        line = [*prefix, str(PATHMESH), "--config", str(node.directory / "pathmesh.toml"), "--socket", str(node.socket), *args]
+        result = subprocess.run(line, capture_output=True, text=True, timeout=DRILL_WAIT_SECONDS, check=False)
+    else:
+        result = node.run(*args, check=False, seconds=DRILL_WAIT_SECONDS)
     assert result.returncode == 0, f"{node.name}: {args[0]}: {result.stderr}"
     return result.stdout + result.stderr
 
