@@ -1,7 +1,8 @@
 """Fixtures for a browser, a live cluster, and logged-in pages that must finish without errors."""
 
+import contextlib
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -16,10 +17,13 @@ from scripts.cluster.scenario import load_sample, write_sample_luns
 from tests.browser.axe import broken_rules, source
 from tests.browser.chromium import running_chromium
 from tests.browser.configuration_panel import go
+from tests.browser.modules import empty_page
+from tests.browser.responses import answering
 from tests.browser.sample import Sample, config_text
 from tests.browser.visit import Visit
 
 CHECKS = Path(__file__).with_name("checks.js").read_text()
+NO_PRELOAD = Path(__file__).with_name("no_preload.js").read_text()
 SCREENSHOTS = Path(__file__).parents[2] / "docs" / "images"
 WAIT_MS = patient(10_000)
 expect.set_options(timeout=WAIT_MS)
@@ -79,10 +83,8 @@ def calm(cluster: Cluster, sample: Sample) -> Node:
     return node
 
 
-@pytest.fixture
-def site(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, SimulatedSan]]:
-    """Three nodes with guests, two fabrics, two controllers and twelve LUNs."""
-    directory = tmp_path_factory.mktemp("s")
+@contextlib.contextmanager
+def running_site(directory: Path) -> Iterator[tuple[Cluster, SimulatedSan]]:
     cluster = Cluster(directory, 3, web=True)
     san = SimulatedSan(directory, guests=True)
     san.write()
@@ -90,6 +92,27 @@ def site(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator
         add_luns(cluster, san)
         label_ports(cluster, san)
         yield cluster, san
+
+
+@pytest.fixture
+def site(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, SimulatedSan]]:
+    """Three nodes with guests, two fabrics, two controllers and twelve LUNs."""
+    with running_site(tmp_path_factory.mktemp("s")) as started:
+        yield started
+
+
+@pytest.fixture(scope="module")
+def module_site(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, SimulatedSan]]:
+    """One `site` for all tests of a module. Nothing is restored between them."""
+    with running_site(tmp_path_factory.mktemp("s")) as started:
+        yield started
+
+
+@pytest.fixture
+def modules(browser: Browser) -> Iterator[Page]:
+    """An empty page, for tests that only call functions of the page's modules."""
+    with empty_page(browser) as page:
+        yield page
 
 
 @pytest.fixture(scope="session")
@@ -103,13 +126,20 @@ def login_link() -> Callable[[Node], str]:
 
 
 @pytest.fixture
-def visit(browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Callable[..., Visit]]:
+def visit(request: pytest.FixtureRequest, browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Callable[..., Visit]]:
     """Return a function that opens a node's page in a new browser context, logged in and live.
 
     The page shows the matrix, or the address `at`. Pass `first_screen` to follow the login link and nothing else.
     The test fails if a page had an unexpected error. Pass `loses` if the test interrupts the page's connection.
+
+    `routes` maps URL patterns to handlers or JSON bodies, and `script` runs in each document. Both apply from the first request,
+    which saves a reload.
+
+    To save time, the page starts at `at` and loads a panel only when it is opened. A `warm` page starts on the matrix, unless it has
+    routes, and preloads all panels. The first screen and the pages of `nightly` tests are always warm.
     """
     contexts, visits = [], []
+    is_nightly = request.node.get_closest_marker("nightly") is not None
 
     def open_page(
         node: Node,
@@ -119,14 +149,24 @@ def visit(browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Calla
         first_screen: bool = False,
         loses: bool = False,
         allowed: tuple[str, ...] = (),
+        routes: Mapping[str, Any] | None = None,
+        script: str = "",
+        warm: bool = False,
         **options: Any,
     ) -> Visit:
         context = browser.new_context(**{"viewport": {"width": 1280, "height": 800}, "locale": "en-GB", **options})
         context.set_default_timeout(WAIT_MS)
         contexts.append(context)
+        is_warm = warm or first_screen or is_nightly
+        if not is_warm:
+            context.add_init_script(NO_PRELOAD)
+        if script:
+            context.add_init_script(script)
         made = Visit(context.new_page(), [*allowed, *([LOST_CONNECTION] if loses else ())])
         visits.append(made)
         made.listen()
+        for pattern, response in (routes or {}).items():
+            made.page.route(pattern, response if callable(response) else answering(response))
         home = f"http://127.0.0.1:{node.web_port}"
         if first_screen:
             made.page.goto(login_link(node))
@@ -136,9 +176,10 @@ def visit(browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Calla
             login = context.request.post(f"{home}/login", data={"link": login_link(node).partition("#")[2]}, headers={"Origin": home})
             key = login.headers["pathmesh-session-key"]
             context.add_init_script(f"if (location.origin === '{home}') localStorage['Pathmesh-Session-Key'] ??= '{key}';")
-            made.page.goto(f"{home}/#/multipath")
-            made.page.wait_for_selector("body:has(#connection[data-state=live]) .multipath h1")
-            if at:
+            start = at if at and (routes or not is_warm) else "#/multipath"
+            made.page.goto(f"{home}/{start}")
+            made.page.wait_for_selector("body:has(#connection[data-state=live]):has(#who:not(:empty)) .panel h1", state="attached")
+            if at and at != start:
                 made.page.goto(f"{home}/{at}")
         return made
 
@@ -167,18 +208,13 @@ def open_altered(cluster: Any, visit: Any) -> Callable[..., Page]:
     """Return a function that opens the first node's page with an altered matrix."""
 
     def open_page(alter: Callable[[dict[str, Any]], None], **options: Any) -> Page:
-        page = visit(cluster.nodes[0], **options).page
-
         def altered(route: Any) -> None:
             answer = route.fetch(url=route.request.url.partition("&changed_since")[0])
             body = answer.json() | {"whole": True}
             alter(body)
             route.fulfill(response=answer, json=body)
 
-        page.route("**/v1/matrix?*", altered)
-        page.reload()
-        page.wait_for_selector("#connection[data-state=live]")
-        return page  # type: ignore[no-any-return]
+        return visit(cluster.nodes[0], routes={"**/v1/matrix?*": altered}, **options).page  # type: ignore[no-any-return]
 
     return open_page
 

@@ -4,6 +4,10 @@ from typing import Any
 
 from playwright.sync_api import Page
 
+from tests.browser.responses import answering
+
+HEADLINES = "**/v1/status/headlines"
+
 
 def problem(number: int, severity: str = "warning", **fields: Any) -> dict[str, Any]:
     """Return a problem of `/v1/status/headlines` that began four minutes before the response."""
@@ -35,8 +39,12 @@ def step(text: str, role: str = "first", nodes: tuple[str, ...] = ()) -> dict[st
     return {"role": role, "text": text, "commands": [], "nodes": list(nodes)}
 
 
+def reporting(problems: list[dict[str, Any]], **fields: Any) -> dict[str, Any]:
+    """Return the routes of a visit that shows these problems in place of the agent's."""
+    return {HEADLINES: {"generated": "2026-01-05T10:04:00Z", "cluster_state": "degraded", "problems": problems, "causes": []} | fields}
+
+
 def show_problems(page: Page, problems: list[dict[str, Any]], **fields: Any) -> None:
     """Reload the page with these problems in place of the agent's."""
-    body = {"generated": "2026-01-05T10:04:00Z", "cluster_state": "degraded", "problems": problems, "causes": []} | fields
-    page.route("**/v1/status/headlines", lambda route: route.fulfill(json=body))
+    page.route(HEADLINES, answering(reporting(problems, **fields)[HEADLINES]))
     page.reload()

@@ -1,9 +1,17 @@
 """Responses of the API that tests give to the page in place of those of an agent."""
 
+from collections.abc import Callable
 from typing import Any
+
+from playwright.sync_api import Route
 
 LUNS = 40
 DEAD_PORT = "fc:524a937c5a1e0012"
+
+
+def answering(body: Any) -> Callable[[Route], None]:
+    """Return a route handler that responds with the current content of `body`, as JSON."""
+    return lambda route: route.fulfill(json=body)
 
 
 def brief(wwid: str, cells: dict[str, Any], **more: Any) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from playwright.sync_api import Locator, Page, expect
 from agent.features.accept.endings import Ending
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import LUN_B, device
-from tests.browser.problems import problem, show_problems
+from tests.browser.problems import problem, reporting
 
 SILENCED = {"kind": "paths", "revocable": True, "where": "vm-01 on n3", "message": "a path is lost", "paths": []}
 PLAN = {
@@ -18,18 +18,18 @@ PLAN = {
     ],
     "shown": "a-plan",
 }
+ROUTES = reporting([problem(10, acceptable=True)])
 
 
 def open_dialog(page: Page, answer: dict[str, Any]) -> Locator:
-    """Open the dialog of an invented problem. Each dry run gets the current content of `answer`."""
+    """Open the dialog of the invented problem. Each dry run gets the current content of `answer`."""
     page.route("**/v1/acceptances?dry_run=true", lambda route: route.fulfill(**answer))
-    show_problems(page, [problem(10, acceptable=True)])
     page.locator("[data-command=accept]").click()
     return page.get_by_role("dialog")
 
 
 def test_the_preview_separates_what_is_new_and_goes_while_its_problem_is_gone(cluster: Cluster, visit: Any, axe: Any) -> None:
-    page = visit(cluster.nodes[0], "#/overview", loses=True, allowed=("status of 404",)).page
+    page = visit(cluster.nodes[0], "#/overview", routes=ROUTES, allowed=("status of 404",)).page
     answer: dict[str, Any] = {"json": PLAN}
     dialog = open_dialog(page, answer)
     expect(dialog.locator("h3:text-is('Newly reported afterwards') + ul li")).to_have_text(["0000000c n3 depends on fabric A"])
@@ -52,7 +52,7 @@ def test_the_preview_separates_what_is_new_and_goes_while_its_problem_is_gone(cl
 
 
 def test_the_end_of_an_acceptance_is_translated(cluster: Cluster, visit: Any) -> None:
-    page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
+    page = visit(cluster.nodes[0], "#/overview", routes=ROUTES, locale="de-DE").page
     dialog = open_dialog(page, {"json": PLAN})
     expect(dialog).to_contain_text("Sie können sie nicht widerrufen.")
     expect(dialog).not_to_contain_text("You cannot revoke")

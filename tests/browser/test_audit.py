@@ -76,9 +76,7 @@ def test_the_panel_shows_a_fold_once_and_the_html_report_fits_a_phone(cluster, v
     [noting] = report_of(giving("paths-without-map", Note("n1", "no map: `rm x`", step=f"Run `pathmesh lun add {wwid}`")))["checks"]
     assert noting["notes"][0]["text"] == f"no map: `rm x`. Run `pathmesh lun add {wwid}`"
     report["checks"].append(noting)
-    page = visit(cluster.nodes[0], "#/audit", loses=True, viewport={"width": 390, "height": 844}).page
-    page.route("**/v1/audit?*", lambda route: route.fulfill(json=report))
-    page.reload()
+    page = visit(cluster.nodes[0], "#/audit", routes={"**/v1/audit?*": report}, viewport={"width": 390, "height": 844}).page
     expect(page.get_by_text("2 findings need attention")).to_be_visible()
     finding = page.locator(".audit > .audit-checks > [data-code=layer-not-persistent]")
     for text in (fold["where"], fold["steps"][0], fold["accept_command"]):

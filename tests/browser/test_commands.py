@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 
 from scripts.cluster.nodes import Cluster
 from tests.browser.navigation import open_panel
-from tests.browser.problems import problem, show_problems, step
+from tests.browser.problems import problem, reporting, step
 
 SHOW = """async ([message, options]) => {
   const { commandView } = await import("/static/widgets/command.js");
@@ -59,9 +59,7 @@ def test_a_mount_point_that_reads_like_a_step_stays_text(cluster: Cluster, visit
     report = cluster.nodes[0].get("/v1/audit?refresh=0")
     report["checks"][0]["not_checked"] = [{"where": "n1", "reason": message, "cure": step}]
     report["checks"][0]["notes"] = [{"where": "n1", "text": message, "detail": False}]
-    page = visit(cluster.nodes[0], loses=True).page
-    page.route("**/v1/audit*", lambda route: route.fulfill(json=report))
-    show_problems(page, [problem(1, message=message, hint=step)])
+    page = visit(cluster.nodes[0], routes={"**/v1/audit*": report} | reporting([problem(1, message=message, hint=step)])).page
     expect(page.locator(".line-title")).to_have_text(message)
     for name in ("overview", "audit"):
         open_panel(page, name)

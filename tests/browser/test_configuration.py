@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page, expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node
 from scripts.cluster.sample import LUN_A, LUN_B
 from tests.browser.configuration_panel import DEVICE, agree, field, go, newest, option, save, saved, sections, see, seen_wwid, unfold
@@ -46,8 +47,9 @@ def test_an_edit_is_saved_with_its_reason_in_one_edit_and_the_form_stays(nodes: 
     page.get_by_label("Reason").fill("quieter")
     page.get_by_label("Reason").press("Enter")
     saved(page)
-    assert sections(nodes[0])["global"] == {"learn-window": "0", "polling-interval": "7", "path-checker": "directio"}
-    assert newest(nodes[0])["reason"] == "quieter" and newest(nodes[0])["keys"] == ["defaults"]
+    with judging_writes():
+        assert sections(nodes[0]).get("global") == {"learn-window": "0", "polling-interval": "7", "path-checker": "directio"}
+        assert newest(nodes[0])["reason"] == "quieter" and newest(nodes[0])["keys"] == ["defaults"]
     assert control.evaluate("element => element.isConnected && element.value") == "7"
     expect(page.locator(".option.changed")).to_have_count(0)
 
@@ -91,7 +93,8 @@ def test_a_lun_is_renamed_in_place_after_confirmation(nodes: list[Node], panel: 
     assert sections(nodes[0])[LUN_A] == {"alias": "vmpool-a"}
     question.get_by_role("button", name="Save").click()
     saved(page)
-    assert sections(nodes[0])[LUN_A] == {"alias": "db-pool", "comment": "for the database\nsecond line", "min-paths": "1"}
+    with judging_writes():
+        assert sections(nodes[0]).get(LUN_A) == {"alias": "db-pool", "comment": "for the database\nsecond line", "min-paths": "1"}
     expect(row).to_contain_text("min-paths 1")
 
 
@@ -119,7 +122,8 @@ def test_luns_are_removed_and_discovered_ones_added_together(nodes: list[Node], 
     expect(question).to_contain_text("LUN vmpool-a")
     question.get_by_role("button", name="Save").click()
     saved(page)
-    assert not {LUN_A, LUN_B} & sections(nodes[0]).keys()
+    with judging_writes():
+        assert not {LUN_A, LUN_B} & sections(nodes[0]).keys()
 
     expect(page.locator(".seen-table tbody tr")).to_have_count(2)
     expect(page.locator(f".seen-table tr[data-wwid='{LUN_A}']")).to_contain_text("n1 (2 paths), n2 (2 paths), n3 (2 paths)")
@@ -132,8 +136,9 @@ def test_luns_are_removed_and_discovered_ones_added_together(nodes: list[Node], 
     save(page)
     agree(page)
     now = sections(nodes[0])
-    assert now[LUN_A] == {"alias": "again-a"} and now[LUN_B] == {}
-    assert newest(nodes[0])["keys"] == [f"wwid/{LUN_A}", f"wwid/{LUN_B}"]
+    with judging_writes():
+        assert now.get(LUN_A) == {"alias": "again-a"} and now.get(LUN_B) == {}
+        assert newest(nodes[0])["keys"] == [f"wwid/{LUN_A}", f"wwid/{LUN_B}"]
 
 
 @pytest.mark.nightly
@@ -155,7 +160,8 @@ def test_a_lun_is_added_by_its_wwid(nodes: list[Node], panel: Any) -> None:
     save(page)
     expect(page.get_by_role("dialog")).to_contain_text("is not visible on any node")
     agree(page)
-    assert sections(nodes[0])["360014050000000c00000000000000009"] == {"alias": "later"}
+    with judging_writes():
+        assert sections(nodes[0]).get("360014050000000c00000000000000009") == {"alias": "later"}
 
 
 @pytest.mark.nightly
@@ -177,7 +183,8 @@ def test_storages_show_their_dependencies_and_derived_nodes(nodes: list[Node], p
     expect(page.locator(".save-bar button[type=submit]")).to_be_enabled()
     save(page)
     saved(page)
-    assert sections(nodes[0])["box"] == {"portals": "10.0.0.1:3260", "target": "iqn.2001-05.com.example:box"}
+    with judging_writes():
+        assert sections(nodes[0]).get("box") == {"portals": "10.0.0.1:3260", "target": "iqn.2001-05.com.example:box"}
 
 
 def test_errors_in_overrides_are_marked_at_their_lines(nodes: list[Node], panel: Any, accessible: Any) -> None:
@@ -196,8 +203,9 @@ def test_errors_in_overrides_are_marked_at_their_lines(nodes: list[Node], panel:
     page.get_by_label("Reason").fill("the array's maker says so")
     save(page)
     agree(page)
-    assert nodes[0].get("/v1/overrides")["text"] == DEVICE
-    assert newest(nodes[0])["reason"] == "the array's maker says so"
+    with judging_writes():
+        assert nodes[0].get("/v1/overrides")["text"] == DEVICE
+        assert newest(nodes[0])["reason"] == "the array's maker says so"
 
 
 def test_the_preview_shows_the_files_of_every_node_and_writes_nothing(nodes: list[Node], panel: Any, accessible: Any) -> None:
@@ -226,16 +234,11 @@ def test_the_preview_shows_the_files_of_every_node_and_writes_nothing(nodes: lis
 
 
 def test_a_read_only_user_sees_everything_and_can_change_nothing(nodes: list[Node], visit: Any, accessible: Any) -> None:
-    made = visit(nodes[0])
-    page = made.page
-
     def reader(route: Any) -> None:
         answer = route.fetch()
         route.fulfill(response=answer, json=answer.json() | {"may_write": False})
 
-    page.route("**/v1/whoami", reader)
-    page.goto(f"http://127.0.0.1:{nodes[0].web_port}/#/configuration?part=defaults")
-    page.reload()
+    page = visit(nodes[0], "#/configuration?part=defaults", routes={"**/v1/whoami": reader}).page
     expect(page.get_by_text("You have read-only access")).to_be_visible()
     expect(option(page, "polling-interval")).to_be_disabled()
     accessible(page)
@@ -433,8 +436,10 @@ def test_user_input_is_rendered_as_text(nodes: list[Node], panel: Any, accessibl
         ]
     }
     assert nodes[0].ask("POST", "/v1/config/edits", body, if_match=digest).status == 200
+    page = panel(nodes[1])
     for width in (1280, 360):
-        page = panel(nodes[1], viewport={"width": width, "height": 800})
+        page.set_viewport_size({"width": width, "height": 800})
+        go(page, "defaults")
         known = field(page, "comment").locator("textarea")
         expect(known).to_have_value(hostile)
         for part in PARTS:

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page, expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node
 from scripts.cluster.sample import LUN_A, LUN_B
 from tests.browser.configuration_panel import (
@@ -46,8 +47,9 @@ def test_changes_made_after_the_click_are_not_part_of_the_save(nodes: list[Node]
     question.get_by_role("button", name="Save").click()
     expect(page.get_by_text("Saved. The nodes are applying the change.")).to_be_visible()
     now = sections(nodes[0])
-    assert now[LUN_A] == {"alias": "vm-new"} and now[LUN_B] == {"alias": "vmpool-b"}
-    assert newest(nodes[0])["keys"] == [f"wwid/{LUN_A}"] and newest(nodes[0])["reason"] == "first"
+    with judging_writes():
+        assert now.get(LUN_A) == {"alias": "vm-new"} and now.get(LUN_B) == {"alias": "vmpool-b"}
+        assert newest(nodes[0])["keys"] == [f"wwid/{LUN_A}"] and newest(nodes[0])["reason"] == "first"
     # The rest is still to be saved, on top of that.
     expect(page.locator(f".lun-line[data-wwid='{LUN_B}'][data-change=removed]")).to_be_visible()
     expect(page.get_by_label(f"Name of {LUN_A}")).to_have_value("vm-n")
@@ -58,7 +60,8 @@ def test_changes_made_after_the_click_are_not_part_of_the_save(nodes: list[Node]
     held.wait()
     held.let_go()
     agree(page)
-    assert sections(nodes[0])[LUN_A] == {"alias": "vm-n"} and LUN_B in sections(nodes[0])
+    with judging_writes():
+        assert sections(nodes[0]).get(LUN_A) == {"alias": "vm-n"} and LUN_B in sections(nodes[0])
 
 
 def test_undoing_after_the_click_becomes_a_change_of_the_saved_state(nodes: list[Node], panel: Any) -> None:
@@ -70,7 +73,8 @@ def test_undoing_after_the_click_becomes_a_change_of_the_saved_state(nodes: list
     option(page, "polling-interval").fill("5")
     held.let_go()
     expect(page.locator(".save-bar button[type=submit]")).to_have_text("Save")
-    assert sections(nodes[0])["global"]["polling-interval"] == "7"
+    with judging_writes():
+        assert sections(nodes[0]).get("global", {}).get("polling-interval") == "7"
     assert option(page, "polling-interval").input_value() == "5"
     expect(field(page, "polling-interval")).to_contain_text("was 7")
 
@@ -85,7 +89,8 @@ def test_overrides_that_are_half_typed_are_not_written(nodes: list[Node], panel:
     page.get_by_label("Overrides", exact=True).fill("# half a li")
     held.let_go()
     expect(page.locator(".save-bar button[type=submit]")).to_have_text("Save")
-    assert sections(nodes[0])["global"]["polling-interval"] == "8"
+    with judging_writes():
+        assert sections(nodes[0]).get("global", {}).get("polling-interval") == "8"
     assert nodes[0].get("/v1/overrides")["text"] == ""
     expect(page.get_by_label("Overrides", exact=True)).to_have_value("# half a li")
 
@@ -116,7 +121,8 @@ def test_overrides_are_cleared_after_confirmation(nodes: list[Node], panel: Any)
     expect(question).to_contain_text("To be removed from the configuration: Overrides.")
     question.get_by_role("button", name="Save").click()
     saved(page)
-    assert nodes[0].get("/v1/overrides")["text"] == ""
+    with judging_writes():
+        assert nodes[0].get("/v1/overrides")["text"] == ""
     expect(page.get_by_label("Overrides", exact=True)).to_have_value("")
 
 
@@ -129,14 +135,16 @@ def test_a_save_whose_response_is_lost_counts_as_saved(nodes: list[Node], panel:
     expect(page.get_by_text("Saved. The nodes are applying the change.")).to_be_visible()
     saved(page)
     expect(page.locator(".moved")).to_be_hidden()
-    assert sections(nodes[0])["global"]["polling-interval"] == "14"
+    with judging_writes():
+        assert sections(nodes[0]).get("global", {}).get("polling-interval") == "14"
 
     go(page, "overrides")
     lose_answers(page, "/v1/overrides", "PUT")
     page.get_by_label("Overrides", exact=True).fill("# theirs\n")
     save(page)
     saved(page)
-    assert nodes[0].get("/v1/overrides")["text"] == "# theirs\n"
+    with judging_writes():
+        assert nodes[0].get("/v1/overrides")["text"] == "# theirs\n"
     expect(page.get_by_label("Reason")).to_have_value("")
 
 
@@ -218,11 +226,13 @@ def test_concurrent_edits_from_two_browsers_are_both_preserved(nodes: list[Node]
     view.get_by_label("Keep yours").check()
     view.get_by_role("button", name="Use this result").click()
     expect(one.locator(".moved")).to_be_hidden()
-    assert sections(nodes[0])["global"]["polling-interval"] == "13"
+    with judging_writes():
+        assert sections(nodes[0]).get("global", {}).get("polling-interval") == "13"
     save(one)
     saved(one)
-    now = sections(nodes[0])["global"]
-    assert now["polling-interval"] == "11" and now["verbosity"] == "3" and now["max-fds"] == "8192"
+    now = sections(nodes[0]).get("global", {})
+    with judging_writes():
+        assert now.get("polling-interval") == "11" and now.get("verbosity") == "3" and now.get("max-fds") == "8192"
     expect(option(two, "polling-interval")).to_have_value("11")
 
 
@@ -241,7 +251,8 @@ def test_editing_a_concurrently_removed_lun_requires_a_decision(nodes: list[Node
     expect(page.locator(f".lun-line[data-wwid='{LUN_B}'][data-change=added]")).to_be_visible()
     save(page)
     agree(page)  # a node that just lets go of its map may have it without its name: that is warned about
-    assert sections(nodes[0])[LUN_B] == {"alias": "vmpool-b", "comment": "keep me"}
+    with judging_writes():
+        assert sections(nodes[0]).get(LUN_B) == {"alias": "vmpool-b", "comment": "keep me"}
 
 
 def test_texts_are_merged_line_by_line(nodes: list[Node], panel: Any, accessible: Any) -> None:
@@ -258,7 +269,8 @@ def test_texts_are_merged_line_by_line(nodes: list[Node], panel: Any, accessible
     accessible(page)
     view.get_by_role("button", name="Use this result").click()
     expect(area).to_have_value("# mine\n" + DEVICE.replace("retry 7", "retry 9"))
-    assert nodes[0].get("/v1/overrides")["text"] == DEVICE.replace("retry 7", "retry 9")
+    with judging_writes():
+        assert nodes[0].get("/v1/overrides")["text"] == DEVICE.replace("retry 7", "retry 9")
 
 
 @pytest.mark.nightly

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B
 from scripts.cluster.scenario import load_sample, write_sample_luns
@@ -38,7 +39,9 @@ def newest_edits(node: Node, count: int) -> set[str]:
 
 
 def options_of(node: Node, wwid: str) -> Any:
-    return node.get(f"/v1/config/wwids/{wwid}")["options"]
+    answer = node.ask("GET", f"/v1/config/wwids/{wwid}")
+    assert answer.status == 200, answer
+    return answer.json["options"]
 
 
 @pytest.fixture(scope="module")
@@ -139,9 +142,10 @@ def test_a_value_is_chosen_with_one_click(create_conflict: Any, visit: Any, acce
     card(page, A).get_by_role("button", name=re.compile("written by .+@n2")).click()
     expect(page.locator(".conflict")).to_have_count(0)
     expect(page.get_by_text("There are no conflicts.")).to_be_visible()
-    assert options_of(nodes[0], LUN_A) == {"alias": "right", "min-paths": "1"}
-    newest = nodes[0].get("/v1/history?limit=1")["edits"][0]
-    assert newest["kind"] == "resolve" and newest["reason"] == "agreed on the phone"
+    with judging_writes():
+        assert options_of(nodes[0], LUN_A) == {"alias": "right", "min-paths": "1"}
+        newest = nodes[0].get("/v1/history?limit=1")["edits"][0]
+        assert newest["kind"] == "resolve" and newest["reason"] == "agreed on the phone"
     expect(page.get_by_role("link", name=re.compile("^Conflicts$"))).to_be_visible()
 
 
@@ -203,7 +207,8 @@ def test_changes_to_different_options_are_kept_with_one_click(create_conflict: A
     accessible(page)
     first.click()
     expect(page.locator(".conflict")).to_have_count(0)
-    assert options_of(nodes[0], LUN_A) == {"alias": "vmpool-a", "comment": "of the left", "min-paths": "1"}
+    with judging_writes():
+        assert options_of(nodes[0], LUN_A) == {"alias": "vmpool-a", "comment": "of the left", "min-paths": "1"}
 
 
 def test_values_are_merged_option_by_option(create_conflict: Any, visit: Any, accessible: Any) -> None:
@@ -230,7 +235,8 @@ def test_values_are_merged_option_by_option(create_conflict: Any, visit: Any, ac
     merged.get_by_label("alias", exact=True).fill("both")
     end.click()
     expect(page.locator(".conflict")).to_have_count(0)
-    assert options_of(nodes[1], LUN_A) == {"alias": "both", "comment": "of the left", "min-paths": "3"}
+    with judging_writes():
+        assert options_of(nodes[1], LUN_A) == {"alias": "both", "comment": "of the left", "min-paths": "3"}
 
 
 def test_a_removal_is_a_value_too(create_conflict: Any, visit: Any) -> None:
@@ -247,7 +253,8 @@ def test_a_removal_is_a_value_too(create_conflict: Any, visit: Any) -> None:
         question.get_by_role("button", name=answer).click()
         expect(question).to_be_hidden()
     expect(page.locator(".conflict")).to_have_count(0)
-    assert nodes[0].ask("GET", f"/v1/config/wwids/{LUN_B}").status == 404
+    with judging_writes():
+        assert nodes[0].ask("GET", f"/v1/config/wwids/{LUN_B}").status == 404
 
 
 def test_texts_are_merged_line_by_line_and_markers_are_refused(
@@ -272,7 +279,8 @@ def test_texts_are_merged_line_by_line_and_markers_are_refused(
     area.fill("# right\n" + TEXT.replace("retry 7", "retry 10"))
     end.click()
     expect(page.locator(".conflict")).to_have_count(0)
-    assert nodes[0].get("/v1/overrides")["text"] == "# right\n" + TEXT.replace("retry 7", "retry 10")
+    with judging_writes():
+        assert nodes[0].get("/v1/overrides")["text"] == "# right\n" + TEXT.replace("retry 7", "retry 10")
 
 
 def test_a_draft_merge_survives_edits_by_others(create_conflict: Any, visit: Any) -> None:

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, LUN_B, device, path_id
@@ -164,8 +165,9 @@ def test_accepting_lists_the_paths_and_is_shown_afterwards(cluster: Any, visit: 
     line = found.locator(".reasons li", has_text="accepted by").filter(has_text="port 2")  # an earlier test may have left an acceptance
     line.wait_for()
     assert LATER.fullmatch(line.inner_text()), line.inner_text()
-    written = acks(n1)[f"ack/n3/{LUN_B}"]
-    assert written["paths"] == path_id(n3, 1) and written["expires"] and written["reason"].startswith("port 2")
+    written = acks(n1).get(f"ack/n3/{LUN_B}", {})
+    with judging_writes():
+        assert written.get("paths") == path_id(n3, 1) and written["expires"] and written["reason"].startswith("port 2")
     accessible(page)
     page.goto(page.url.partition("#")[0] + "#/history")
     page.wait_for_selector("text=Accepted: n3/vmpool-b")
@@ -193,7 +195,8 @@ def test_exactly_the_paths_in_the_dialog_are_accepted(cluster: Any, visit: Any) 
     assert dialog.get_by_label("Reason").input_value() == "typed"
     dialog.get_by_role("button", name="Expect fewer paths", exact=True).click()
     dialog.wait_for(state="detached")
-    assert acks(n1)[f"ack/n3/{LUN_B}"]["paths"] == path_id(n3, 2)
+    with judging_writes():
+        assert acks(n1).get(f"ack/n3/{LUN_B}", {}).get("paths") == path_id(n3, 2)
 
 
 def _cell(viewer: Node, wwid: str, node: str) -> Any:
@@ -236,9 +239,10 @@ def test_on_all_nodes_and_in_german(cluster: Any, visit: Any, accessible: Any) -
     accessible(page)
     dialog.get_by_role("button", name="Weniger Pfade erwarten", exact=True).click()
     dialog.wait_for(state="detached")
-    assert {key: ack["paths"] for key, ack in acks(n1).items() if key.endswith(LUN_A)} == {
-        f"ack/{each.name}/{LUN_A}": path_id(each, 1) for each in (n2, n3)
-    }
+    with judging_writes():
+        assert {key: ack["paths"] for key, ack in acks(n1).items() if key.endswith(LUN_A)} == {
+            f"ack/{each.name}/{LUN_A}": path_id(each, 1) for each in (n2, n3)
+        }
 
 
 def test_a_problem_that_began_while_the_agent_was_down_is_shown_as_since_before(cluster: Any, visit: Any) -> None:

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page, expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import LUN_A, LUN_B
 from tests.browser.configuration_panel import Held, go, option, save, saved, sections, seen_wwid
@@ -62,7 +63,8 @@ def test_unticking_listed_requires_confirmation_like_a_removal(cluster: Cluster,
     page.locator("dialog button.danger").click()
     saved(page)
     expect(listed).to_be_focused()
-    assert sections(cluster.nodes[0])[LUN_B] == {"disable": "1"}
+    with judging_writes():
+        assert sections(cluster.nodes[0]).get(LUN_B) == {"disable": "1"}
 
 
 @pytest.mark.nightly

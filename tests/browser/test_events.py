@@ -6,7 +6,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlparse
 
 import pytest
-from playwright.sync_api import expect
+from playwright.sync_api import Page, expect
 
 from agent.cluster.events.kinds import EVENT_KINDS
 from scripts.cluster.nodes import wait_for
@@ -42,11 +42,7 @@ def stored_events(count: int, fields_of: Callable[[int], dict[str, Any]]) -> Cal
 
 def opened(visit: Any, node: Any, answer: Callable[[Any], None], at: str = "#/events", **options: Any) -> Any:
     """Open a page that shows only these events and receives no live events from the cluster."""
-    page = visit(node, **options).page
-    page.add_init_script(SILENT_STREAM)
-    page.route("**/v1/events?*", answer)
-    page.goto(page.url.partition("#")[0] + at)
-    page.reload()
+    page = visit(node, at, script=SILENT_STREAM, routes={"**/v1/events?*": answer}, **options).page
     page.wait_for_selector(".event")
     return page
 
@@ -275,23 +271,21 @@ DESCRIBE_EVENTS = """async (events) => {
 }"""
 
 
-def test_every_kind_is_translated_and_incomplete_events_fall_back_to_their_message(cluster: Any, visit: Any) -> None:
+def test_every_kind_is_translated_and_incomplete_events_fall_back_to_their_message(modules: Page) -> None:
     assert set(SAMPLES) == set(EVENT_KINDS) - {"alarm"}
-    page = visit(cluster.nodes[0]).page
     whole = [{"kind": kind, "message": "as told"} | sample for kind, sample in SAMPLES.items()]
-    output = dict(zip(SAMPLES, page.evaluate(DESCRIBE_EVENTS, whole), strict=True))
+    output = dict(zip(SAMPLES, modules.evaluate(DESCRIBE_EVENTS, whole), strict=True))
     assert all(found["localized"] and "as told" not in found["words"] and "{" not in found["words"] for found in output.values()), output
     assert {kind: output[kind]["words"] for kind in EXPECTED_TEXTS} == EXPECTED_TEXTS
     lacking = [{"kind": kind, "message": "as told"} | dict.fromkeys(sample) for kind, sample in SAMPLES.items()]
     odd = [{"kind": kind, "message": "as told", "node": {"x": 1}} for kind in [*EVENT_KINDS, "of-a-later-version", "constructor"]]
-    assert all(found == {"words": "as told", "localized": False} for found in page.evaluate(DESCRIBE_EVENTS, [*lacking, *odd]))
+    assert all(found == {"words": "as told", "localized": False} for found in modules.evaluate(DESCRIBE_EVENTS, [*lacking, *odd]))
 
 
 def test_every_kind_of_event_has_a_group_and_words(cluster: Any, visit: Any) -> None:
-    page = visit(cluster.nodes[0]).page
+    page = visit(cluster.nodes[0], "#/events").page
     groups = page.evaluate("() => import('/static/events/query.js').then(({ GROUPS }) => Object.values(GROUPS).flat())")
     assert sorted(groups) == sorted(EVENT_KINDS)
-    page.goto(page.url.partition("#")[0] + "#/events")
     page.wait_for_selector(".event")
     labels = page.locator("select[aria-label=Kind] option").evaluate_all(
         "(all) => Object.fromEntries(all.map((o) => [o.value, o.textContent]))"

@@ -3,11 +3,12 @@
 from typing import Any
 
 import pytest
-from playwright.sync_api import expect
+from playwright.sync_api import Browser, expect
 
 from scripts.cluster.sample import LUN_A
 from store.durations import format_duration
 from tests.browser.configuration_panel import option
+from tests.browser.modules import empty_page
 from tests.browser.navigation import start_tour
 
 CUT_PLACEHOLDERS = """(place) => [...place.querySelectorAll("input[placeholder]")].flatMap((input) => {
@@ -34,13 +35,13 @@ COVERED = """() => [...document.querySelectorAll("header :is(a, button), .save-b
 }).map((control) => control.textContent)"""
 
 
-def test_durations_agree_with_the_command_line_and_a_line_break_is_readable(cluster: Any, visit: Any) -> None:
-    page = visit(cluster.nodes[0], locale="de-DE").page
-    times = [-1, 0, 0.9, 9, 59.9, 60, 119, 200, 3599, 3600, 3630, 8000, 86400, 86460, 9e5, 1e8]
-    shown = page.evaluate("async (times) => times.map((await import('/static/strings.js')).formatAge)", times)
-    assert shown == [format_duration(seconds) for seconds in times]
-    as_text = "async (words) => (await import('/static/dom.js')).h('p', {}, words).textContent"
-    assert page.evaluate(as_text, "one\ntwo\r\nthree\tfour\u202e\r") == "one ↵ two ↵ three four\\u202e\\u000d"
+def test_durations_agree_with_the_command_line_and_a_line_break_is_readable(browser: Browser) -> None:
+    with empty_page(browser, "de-DE") as page:
+        times = [-1, 0, 0.9, 9, 59.9, 60, 119, 200, 3599, 3600, 3630, 8000, 86400, 86460, 9e5, 1e8]
+        shown = page.evaluate("async (times) => times.map((await import('/static/strings.js')).formatAge)", times)
+        assert shown == [format_duration(seconds) for seconds in times]
+        as_text = "async (words) => (await import('/static/dom.js')).h('p', {}, words).textContent"
+        assert page.evaluate(as_text, "one\ntwo\r\nthree\tfour\u202e\r") == "one ↵ two ↵ three four\\u202e\\u000d"
 
 
 def test_a_dash_means_none_and_never_unknown(open_altered: Any) -> None:

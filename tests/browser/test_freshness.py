@@ -1,12 +1,13 @@
 """Old data never looks current, on any panel or in any dialog."""
 
 import re
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from playwright.sync_api import Page, expect
 
-from scripts.cluster.nodes import wait_for
+from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.patience import patient
 from tests.browser.navigation import open_panel, start_tour
 
@@ -29,6 +30,18 @@ LOOKS_CURRENT = """(place) => {
 WAITING = "(?:Loading|Checking|searching)[ a-z]* …"
 
 
+@pytest.fixture
+def n1(module_site: Any) -> Iterator[Node]:
+    """The first node of a site. A test may stop its agent, and changes nothing else."""
+    cluster = module_site[0]
+    node = cluster.nodes[0]
+    cluster.wait_online()
+    wait_for("the cluster is healthy", lambda: node.get("/v1/status")["cluster_state"] == "healthy", 60)
+    yield node
+    if not node.is_running:
+        node.start_agent()
+
+
 def looks_current(page: Page) -> list[str]:
     """Return everything that looks current, on all panels and in all dialogs."""
     return list(page.evaluate(f"() => window.tour.visit({LOOKS_CURRENT})"))
@@ -39,9 +52,8 @@ def showing(page: Page, pattern: str) -> list[str]:
     return list(page.evaluate(f"() => window.tour.visit((place) => place.innerText.match(/{pattern}/g) ?? [])"))
 
 
-def test_every_panel_and_dialog_is_marked_without_an_agent_and_without_a_session(site: Any, visit: Any, login_link: Any, axe: Any) -> None:
-    n1 = site[0].nodes[0]
-    page = visit(n1, loses=True, allowed=("status of 4",)).page
+def test_every_panel_and_dialog_is_marked_without_an_agent_and_without_a_session(n1: Node, visit: Any, login_link: Any, axe: Any) -> None:
+    page = visit(n1, warm=True, loses=True, allowed=("status of 4",)).page
     start_tour(page)
     dialogs = page.evaluate("() => window.tour.collect()")
     assert len(dialogs) >= 5, dialogs
@@ -73,7 +85,7 @@ def test_every_panel_and_dialog_is_marked_without_an_agent_and_without_a_session
 
 @pytest.mark.parametrize("status", [403, pytest.param(500, marks=pytest.mark.nightly), pytest.param(None, marks=pytest.mark.nightly)])
 def test_one_request_that_keeps_failing_or_hangs_marks_every_panel(cluster: Any, visit: Any, status: int | None) -> None:
-    page = visit(cluster.nodes[0], "#/nodes?node=n1", allowed=("status of",)).page
+    page = visit(cluster.nodes[0], "#/nodes?node=n1", warm=True, allowed=("status of",)).page
     page.get_by_role("switch").first.wait_for()
     start_tour(page)
     page.route("**/v1/nodes", lambda route: route.fulfill(status=status, body="") if status else None)
@@ -83,9 +95,8 @@ def test_one_request_that_keeps_failing_or_hangs_marks_every_panel(cluster: Any,
     expect(page.locator("#stale")).to_be_hidden()
 
 
-def test_panels_that_are_opened_again_without_an_agent_promise_no_answer_and_follow_the_address(site: Any, visit: Any) -> None:
-    n1 = site[0].nodes[0]
-    page = visit(n1, "#/history?q=nothing-has-this", loses=True, allowed=("status of 4",)).page
+def test_panels_that_are_opened_again_without_an_agent_promise_no_answer_and_follow_the_address(n1: Node, visit: Any) -> None:
+    page = visit(n1, "#/history?q=nothing-has-this", warm=True, loses=True, allowed=("status of 4",)).page
     summary = page.locator(".history .panel-head [role=status]")
     expect(summary).to_contain_text("0 matches")
     open_panel(page, "san")
@@ -101,13 +112,11 @@ def test_panels_that_are_opened_again_without_an_agent_promise_no_answer_and_fol
     page.evaluate("() => { location.hash = '#/history'; }")
     expect(page.locator(".history .entry").first).to_be_visible()
     expect(summary).not_to_contain_text("match")
-    n1.start_agent()
 
 
-def test_no_panel_claims_to_be_loading_without_an_agent_and_all_load_when_it_is_back(site: Any, visit: Any, login_link: Any) -> None:
-    n1 = site[0].nodes[0]
+def test_no_panel_claims_to_be_loading_without_an_agent_and_all_load_when_it_is_back(n1: Node, visit: Any, login_link: Any) -> None:
     guest = wait_for("the guests", lambda: n1.get("/v1/guests")["guests"])[0]
-    page = visit(n1, loses=True, allowed=("status of 4",)).page
+    page = visit(n1, warm=True, loses=True, allowed=("status of 4",)).page
     page.evaluate("async () => (await import('/static/panels.js')).preload()")
     start_tour(page)
 

@@ -9,7 +9,7 @@ from playwright.sync_api import Page, expect
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.patience import patient
 from scripts.cluster.san import SimulatedSan
-from tests.browser.problems import problem, show_problems
+from tests.browser.problems import problem, reporting
 
 SLOW_MS = patient(60_000)
 PHONE = {"viewport": {"width": 360, "height": 740}, "is_mobile": True, "has_touch": True}
@@ -138,10 +138,9 @@ def test_a_guest_that_has_moved_has_unlisted_problems_and_stops(cluster: Cluster
         "gaps": [],
         "scope": "",
     }
-    page = visit(cluster.nodes[0], loses=True, allowed=("status of 404",)).page
+    page = visit(cluster.nodes[0], routes=reporting([problem(1, "warning")]), loses=True, allowed=("status of 404",)).page
     page.route("**/v1/guests/102", lambda route: route.fulfill(json=guest(102, "degraded", node="n2", name="<b>`a b`</b>") | details))
     page.route("**/v1/incidents?guest=*", lambda route: route.fulfill(json=NO_INCIDENTS))
-    show_problems(page, [problem(1, "warning")])
     go(page, "#/guests?guest=102&node=n3")
     expect(page.locator(".guest-head h2")).to_have_text("VM 102 (<b>`a b`</b>)")
     expect(page).to_have_url(re.compile("node=n2$"))

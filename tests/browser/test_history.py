@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, LUN_B
@@ -26,7 +27,9 @@ def change(node: Node, wwid: str, reason: str = "", **options: str) -> str:
 
 
 def options_of(node: Node, wwid: str) -> dict[str, str]:
-    return dict(node.get(f"/v1/config/wwids/{wwid}")["options"])
+    answer = node.ask("GET", f"/v1/config/wwids/{wwid}")
+    assert answer.status == 200, answer
+    return dict(answer.json["options"])
 
 
 def entry(page: Any, edit: str) -> Any:
@@ -100,7 +103,8 @@ def test_an_edit_is_reverted_after_its_effect_was_shown(cluster: Any, visit: Any
     dialog.locator("input[name=reason]").fill("not what was meant")
     dialog.locator("input[name=reason]").press("Enter")
     page.wait_for_selector(".notice:has-text('Reverted by change')")
-    assert options_of(n1, LUN_B) == {"alias": "vmpool-b"}
+    with judging_writes():
+        assert options_of(n1, LUN_B) == {"alias": "vmpool-b"}
     newest = page.locator(".entry").first
     newest.locator(".why:text-is('not what was meant')").wait_for()
     page.wait_for_function("(element) => element.innerText.includes('superseded')", arg=entry(page, edit).element_handle())
@@ -119,7 +123,8 @@ def test_a_revert_overtaken_by_another_edit_is_shown_again_with_its_input(cluste
     assert options_of(n1, LUN_B)["no-path-retry"] == "5" and dialog.locator("input[name=reason]").input_value() == "slowly typed"
     dialog.get_by_role("button", name="Revert").click()
     page.wait_for_selector(".notice:has-text('Reverted by change')")
-    assert "no-path-retry" not in options_of(n1, LUN_B) and options_of(n1, LUN_A)["no-path-retry"] == "9"
+    with judging_writes():
+        assert "no-path-retry" not in options_of(n1, LUN_B) and options_of(n1, LUN_A).get("no-path-retry") == "9"
 
 
 def test_a_superseded_edit_is_not_reverted_and_links_to_the_later_one(cluster: Any, visit: Any) -> None:
@@ -132,7 +137,8 @@ def test_a_superseded_edit_is_not_reverted_and_links_to_the_later_one(cluster: A
     assert "was modified again" in fault.inner_text()
     page.wait_for_function("(edit) => location.hash.includes(encodeURIComponent(edit))", arg=later)
     entry(page, later).locator(".change:visible").wait_for()
-    assert options_of(n1, LUN_B)["no-path-retry"] == "6"
+    with judging_writes():
+        assert options_of(n1, LUN_B).get("no-path-retry") == "6"
 
 
 @pytest.mark.nightly
@@ -238,13 +244,12 @@ def test_in_german_and_dark_by_keyboard(cluster: Any, visit: Any, accessible: An
     accessible(page)
 
 
-def test_both_texts_can_be_reconstructed_from_a_diff(cluster: Any, visit: Any) -> None:
-    page = visit(cluster.nodes[0]).page
+def test_both_texts_can_be_reconstructed_from_a_diff(modules: Any) -> None:
     texts = st.lists(st.sampled_from(["a", "b", "c", "", " a"]), max_size=12).map("\n".join)
 
     @given(texts, texts)
     def both(before: str, after: str) -> None:
-        lines = page.evaluate(DIFF, [before, after])
+        lines = modules.evaluate(DIFF, [before, after])
         assert [line for sign, line in lines if sign != "+"] == before.split("\n")
         assert [line for sign, line in lines if sign != "-"] == after.split("\n")
         if before == after:

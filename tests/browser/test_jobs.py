@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from tests.browser.navigation import open_panel
 
@@ -183,7 +184,8 @@ def test_add_five_named_luns(job: Job, screenshot: Any) -> None:
     job.press("Add 5 LUNs")
     job.press("Save", ".save-bar")
     expect(job.page.locator(".save-bar")).to_be_hidden()
-    assert aliases(job.nodes[0]).items() >= {wwid(number): f"new-{number}" for number in SEEN}.items()
+    with judging_writes():
+        assert aliases(job.nodes[0]).items() >= {wwid(number): f"new-{number}" for number in SEEN}.items()
     job.took(3)
 
 
@@ -195,7 +197,8 @@ def test_remove_a_lun(job: Job) -> None:
     job.sees(job.page.get_by_role("dialog"), "vm-05")
     job.press("Save", "dialog")
     expect(job.page.locator(".save-bar")).to_be_hidden()
-    assert wwid(5) not in aliases(job.nodes[0])
+    with judging_writes():
+        assert wwid(5) not in aliases(job.nodes[0])
     job.took(4)
 
 
@@ -215,7 +218,8 @@ def test_resolve_a_conflict(job: Job, site: Cluster) -> None:
         expect(job.page.locator(".conflict:visible")).to_have_count(cards)
     job.page.get_by_role("button", name=re.compile("Use this value.*n2")).click()
     expect(job.page.locator(".conflict")).to_have_count(0)
-    assert aliases(n1)[wwid(4)] == "right"
+    with judging_writes():
+        assert aliases(n1).get(wwid(4)) == "right"
     job.took(2)
 
 

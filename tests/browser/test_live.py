@@ -183,9 +183,8 @@ def test_a_script_error_stops_neither_a_loader_nor_other_listeners(cluster: Any,
     assert len([error for error in opened.errors if REPORTED in error]) == 2, "both are reported, once"
 
 
-def test_a_refused_request_is_not_retried(cluster: Any, visit: Any) -> None:
-    page = visit(cluster.nodes[0]).page
-    refused = page.evaluate(
+def test_a_refused_request_is_not_retried(modules: Page) -> None:
+    refused = modules.evaluate(
         """async () => {
           const { createLoader } = await import("/static/loaders.js");
           const { Problem } = await import("/static/api.js");
@@ -319,7 +318,7 @@ def test_a_silent_stream_counts_as_disconnected(cluster: Any, visit: Any) -> Non
 @pytest.mark.parametrize("missing", ["**/static/panels/events.js*", pytest.param("**/static/lists.css", marks=pytest.mark.nightly)])
 def test_a_panel_that_fails_to_load_shows_an_error_and_loads_later(cluster: Any, visit: Any, accessible: Any, missing: str) -> None:
     n1 = cluster.nodes[0]
-    page = visit(n1, log_in=True, allowed=(FAILED,)).page.context.new_page()
+    page = visit(n1, warm=True, allowed=(FAILED,)).page.context.new_page()
     page.route(missing, lambda route: route.abort())
     page.goto(f"http://127.0.0.1:{n1.web_port}/#/events")
     page.wait_for_selector("[data-panel=events] .fault:visible")
@@ -337,7 +336,7 @@ def test_a_panel_that_fails_to_load_shows_an_error_and_loads_later(cluster: Any,
 
 def test_all_panels_are_preloaded(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
-    page = visit(n1, allowed=(FAILED,)).page
+    page = visit(n1, warm=True, allowed=(FAILED,)).page
     panels = ("configuration", "conflicts", "history", "nodes", "events")
     had = """(names) => {
       const all = performance.getEntriesByType("resource").map((each) => each.name);

@@ -116,13 +116,13 @@ def test_the_requested_location_opens_once_another_tab_has_logged_in(cluster: An
     page.wait_for_url(f"{home(node)}/#/nodes")
 
 
-@pytest.mark.parametrize("place", ["//evil.example", "/\\evil.example", "/javascript:alert(1)", "/", "/%0d%0a/evil.example"])
-def test_only_locations_within_the_page_are_followed(cluster: Any, visit: Any, place: str) -> None:
+def test_only_locations_within_the_page_are_followed(cluster: Any, visit: Any) -> None:
     node = cluster.nodes[0]
     page = visit(node).page
-    page.goto(f"{home(node)}/login#{place}")
-    page.wait_for_selector("#connection[data-state=live]")
-    assert page.evaluate("[location.origin, location.pathname, location.search]") == [home(node), "/", ""]
+    for place in ("//evil.example", "/\\evil.example", "/javascript:alert(1)", "/", "/%0d%0a/evil.example"):
+        page.goto(f"{home(node)}/login#{place}")
+        page.wait_for_selector("#connection[data-state=live]")
+        assert page.evaluate("[location.origin, location.pathname, location.search]") == [home(node), "/", ""], place
 
 
 NOBODY = 65534

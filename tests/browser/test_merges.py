@@ -1,12 +1,14 @@
 """Properties of the page's three-way merges: no change of either side is lost or overridden without confirmation."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from playwright.sync_api import Browser, Page
+
+from tests.browser.modules import empty_page
 
 LINES = st.lists(st.sampled_from(["a", "b", "c", "}", ""]), max_size=7).map("\n".join)
 SECTION = st.dictionaries(st.sampled_from(["alias", "comment", "nodes"]), st.sampled_from(["1", "2", "3"]), max_size=3)
@@ -45,14 +47,10 @@ WRITTEN = """async ([base, sent, later, theirs]) => {
 
 
 @pytest.fixture(scope="module")
-def page(browser: Browser, sample: Any, login_link: Callable[..., str]) -> Iterator[Page]:
+def page(browser: Browser) -> Iterator[Page]:
     """A page on which the tests can call JavaScript modules."""
-    context = browser.new_context()
-    made = context.new_page()
-    made.goto(login_link(sample.cluster.nodes[0]))
-    made.wait_for_selector("#connection[data-state=live]")
-    yield made
-    context.close()
+    with empty_page(browser) as made:
+        yield made
 
 
 def three_way(base: Any, mine: Any, theirs: Any, keep: bool) -> Any:

@@ -1,12 +1,13 @@
 """The Multipath panel: live updates, filters, sorting, expanded rows, keyboard use, narrow screens and printing."""
 
 import signal
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from playwright.sync_api import expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.ports import free_ports
@@ -137,7 +138,8 @@ def test_an_open_row_shows_lost_paths_in_their_place_and_stays_as_it_is(cluster:
     page.wait_for_selector(".path[data-state=lost]", state="detached")
     assert card.locator("h3").get_attribute("data-same") == "yes"
     edits = n1.get("/v1/history")["edits"]
-    assert edits[0]["reason"] == "cable moved"
+    with judging_writes():
+        assert edits[0]["reason"] == "cable moved"
     n3.ask_host(f"add path {device(1, 2)}")
     wait_for("it is expected again", lambda: _expected(n1, LUN_B, "n3") == 2, 10)
 
@@ -201,7 +203,7 @@ def test_a_lost_connection_is_reported_and_resumed_from_the_last_event(
 
 def test_a_restarted_agent_asks_for_a_login_and_the_page_resumes(cluster: Any, visit: Any, accessible: Any, login_link: Any) -> None:
     _, n2, n3 = cluster.nodes
-    page = visit(n3, loses=True, allowed=("status of 401",)).page
+    page = visit(n3, warm=True, loses=True, allowed=("status of 401",)).page
     open_row(page, LUN_A)
     element = cell(page, LUN_A, "n2").element_handle()
     n3.stop("agent")
@@ -342,13 +344,17 @@ def test_the_grid_is_used_by_keyboard_alone(cluster: Any, visit: Any) -> None:
     assert page.locator(".grid [tabindex='0']").count() == 1, "one tab stop in the grid, apart from expanded rows"
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_a_narrow_screen(cluster: Any, visit: Any, accessible: Any, scheme: str) -> None:
-    page = visit(cluster.nodes[0], viewport={"width": 360, "height": 740}, color_scheme=scheme, locale="de-DE").page
+def test_a_narrow_screen(cluster: Any, visit: Any, accessible: Any) -> None:
+    def accessible_in_both_schemes() -> None:
+        for scheme in ("light", "dark"):
+            page.emulate_media(color_scheme=scheme)
+            accessible(page)
+
+    page = visit(cluster.nodes[0], viewport={"width": 360, "height": 740}, locale="de-DE").page
     page.wait_for_selector(".grid-row")
-    accessible(page)
+    accessible_in_both_schemes()
     open_row(page, LUN_A)
-    accessible(page)
+    accessible_in_both_schemes()
     grid = page.locator(".grid").bounding_box()
     assert grid is not None and grid["width"] <= 360
     assert page.locator(".grid-row .name").first.bounding_box()["x"] == grid["x"]
@@ -381,52 +387,46 @@ def test_the_printed_page_has_every_row(cluster: Any, visit: Any) -> None:
 # -- hostile names ----------------------------------------------------------------------------------------------------
 
 
-@pytest.fixture
-def add_fake_rows(cluster: Any) -> Callable[..., None]:
-    """Return a function that adds rows to the agent's responses, as a node of another version or a malicious node could."""
+def fake_rows(count: int, nodes: int = 0) -> dict[str, Any]:
+    """Return routes that add rows to the agent's responses, as a node of another version or a malicious node could."""
 
-    def alter(page: Any, count: int, nodes: int = 0) -> None:
-        def altered(route: Any) -> None:
-            answer = route.fetch()
-            body = answer.json()
-            names = list(HOSTILE.values())
-            extra = [f"m{n:02}" for n in range(nodes)]
-            body["reporters"] |= {name: {"state": "fresh", "age_seconds": 1.0} for name in [*extra, "constructor", "__proto__"]}
-            if body.get("whole", True):
-                for number in range(count):
-                    text = names[number % len(names)] if number < 30 else f"lun-{number:04}"
-                    body["resources"].append(
-                        {
-                            "kind": "multipath.map",
-                            "id": f"36{number:030x}" if number >= 30 else f"{text}{number}",
-                            "state": ["healthy", "degraded", "<b>", "constructor"][number % 4] if number < 30 else "healthy",
-                            "since": "2026-01-01T00:00:00Z",
-                            "alias": text,
-                            "vendor": text,
-                            "product": "",
-                            "size_bytes": 2**40 + number,
-                            "configured": True,
-                            "storages": [text],
-                            "expected_nodes": [],
-                            "cells": {
-                                **{name: ["healthy", 2, 2] for name in extra},
-                                "n1": ["degraded", 1, 2, ["<script>alert(1)</script>"]],
-                                "constructor": ["healthy", 2, 2],
-                            },
-                        }
-                    )
-            route.fulfill(response=answer, json=body)
+    def altered(route: Any) -> None:
+        answer = route.fetch()
+        body = answer.json()
+        names = list(HOSTILE.values())
+        extra = [f"m{n:02}" for n in range(nodes)]
+        body["reporters"] |= {name: {"state": "fresh", "age_seconds": 1.0} for name in [*extra, "constructor", "__proto__"]}
+        if body.get("whole", True):
+            for number in range(count):
+                text = names[number % len(names)] if number < 30 else f"lun-{number:04}"
+                body["resources"].append(
+                    {
+                        "kind": "multipath.map",
+                        "id": f"36{number:030x}" if number >= 30 else f"{text}{number}",
+                        "state": ["healthy", "degraded", "<b>", "constructor"][number % 4] if number < 30 else "healthy",
+                        "since": "2026-01-01T00:00:00Z",
+                        "alias": text,
+                        "vendor": text,
+                        "product": "",
+                        "size_bytes": 2**40 + number,
+                        "configured": True,
+                        "storages": [text],
+                        "expected_nodes": [],
+                        "cells": {
+                            **{name: ["healthy", 2, 2] for name in extra},
+                            "n1": ["degraded", 1, 2, ["<script>alert(1)</script>"]],
+                            "constructor": ["healthy", 2, 2],
+                        },
+                    }
+                )
+        route.fulfill(response=answer, json=body)
 
-        page.route("**/v1/matrix?*", altered)
-
-    return alter
+    return {"**/v1/matrix?*": altered}
 
 
-def test_hostile_names_are_text(cluster: Any, visit: Any, add_fake_rows: Any, accessible: Any) -> None:
+def test_hostile_names_are_text(cluster: Any, visit: Any, accessible: Any) -> None:
     node = cluster.nodes[0]
-    page = visit(node, viewport={"width": 1280, "height": 1600}).page  # all rows are in sight
-    add_fake_rows(page, 30)
-    page.reload()
+    page = visit(node, routes=fake_rows(30), viewport={"width": 1280, "height": 1600}).page  # all rows are in sight
     page.wait_for_selector(".grid[aria-rowcount='33']")
     assert page.locator(".panel img, .panel script, .panel b").count() == 0
     texts = page.locator(".grid-row .lun-name").all_inner_texts()
@@ -439,11 +439,9 @@ def test_hostile_names_are_text(cluster: Any, visit: Any, add_fake_rows: Any, ac
     assert box is not None and box["height"] < 60, "no name makes a row higher"
 
 
-def test_a_thousand_rows_on_many_nodes_are_few_elements(cluster: Any, visit: Any, add_fake_rows: Any, accessible: Any) -> None:
+def test_a_thousand_rows_on_many_nodes_are_few_elements(cluster: Any, visit: Any, accessible: Any) -> None:
     node = cluster.nodes[0]
-    page = visit(node, allowed=("status of 404",)).page  # the agent does not know the fake rows
-    add_fake_rows(page, 1000, 28)
-    page.reload()
+    page = visit(node, routes=fake_rows(1000, 28), allowed=("status of 404",)).page  # the agent does not know the fake rows
     page.wait_for_selector(".grid[aria-rowcount='1003']")
     assert page.get_attribute(".grid", "aria-colcount") == str(4 + 3 + 28 + 2)
     rows = page.locator(".grid-row")
@@ -470,8 +468,8 @@ def test_a_thousand_rows_on_many_nodes_are_few_elements(cluster: Any, visit: Any
     accessible(page)
 
 
-def test_a_flapping_path_is_marked_while_it_is_up(cluster: Any, visit: Any) -> None:
-    remarks = visit(cluster.nodes[0]).page.evaluate(
+def test_a_flapping_path_is_marked_while_it_is_up(modules: Any) -> None:
+    remarks = modules.evaluate(
         """async () => {
           const { paintPath, pathLine, portsOf } = await import("/static/multipath/paths.js");
           const paths = ["fc:1>8", "fc:1>9"].map((id) => ({ id, class: "active" }));

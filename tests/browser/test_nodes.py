@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, device, path_id
 from store.codes.maps import MERGED_LUNS, SINGLE_FAILURE_DOMAIN
@@ -112,7 +113,8 @@ def test_maintenance_is_started_with_a_reason_and_an_end_time_and_can_be_ended(c
     try:
         page.wait_for_selector(".notice:has-text('n2 is in maintenance')")
         reported = next(m["maintenance"] for m in n1.get("/v1/members")["members"] if m["name"] == "n2")
-        assert reported["reason"] == "new <b>HBA</b>" and reported["expires"] > reported["since"]
+        with judging_writes():
+            assert reported and reported["reason"] == "new <b>HBA</b>" and reported["expires"] > reported["since"]
         other.wait_for_function("(element) => element.isConnected && element.ariaChecked === 'true'", arg=seen)
         other.wait_for_selector(".node[data-node=n2] .maintenance bdi:has-text('new <b>HBA</b>')")
         expect(node(other, "n2").locator(".badge")).to_be_visible()

@@ -4,6 +4,7 @@ from typing import Any
 
 from playwright.sync_api import expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Cluster
 from tests.browser.configuration_panel import go, option, save, saved, sections
 
@@ -29,11 +30,13 @@ def test_a_storage_is_added_shown_and_edited(cluster: Cluster, visit: Any, acces
     accessible(page)
     save(page)
     saved(page)
-    assert sections(n1)["flash"].items() >= values.items()
+    with judging_writes():
+        assert sections(n1).get("flash", {}).items() >= values.items()
     card.get_by_role("button", name="Options").click()
     expect(card.locator(".said-options")).to_contain_text(f"subsysnqn {NQN}")
     card.get_by_role("button", name="Options").click()
     option(page, "fast-io-fail-tmo").fill("60")
     save(page)
     saved(page)
-    assert sections(n1)["flash"]["fast-io-fail-tmo"] == "60"
+    with judging_writes():
+        assert sections(n1).get("flash", {}).get("fast-io-fail-tmo") == "60"

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Locator, Page, Route, expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Cluster, wait_for
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import device
@@ -198,4 +199,5 @@ def test_lost_paths_are_accepted_as_the_dialog_shows_them(site: tuple[Cluster, S
     assert sent.value.post_data_json["shown"]
     expect(dialog).to_have_count(0, timeout=SLOW_MS)
     stored = n1.get("/v1/acceptances")["acceptances"]
-    assert {(item["reason"], *item["nodes"], item["expires"] is None) for item in stored} == {("recabled", "n3", False)}
+    with judging_writes():
+        assert {(item["reason"], *item["nodes"], item["expires"] is None) for item in stored} == {("recabled", "n3", False)}

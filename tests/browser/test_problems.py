@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 
 from scripts.cluster.nodes import Cluster
 from tests.browser.navigation import open_panel
-from tests.browser.problems import problem, show_problems
+from tests.browser.problems import problem, reporting
 
 MARKUP = "<img src=x onerror=alert(1)>"
 
@@ -15,9 +15,9 @@ MARKUP = "<img src=x onerror=alert(1)>"
 def test_a_problem_has_the_words_of_the_status_as_text(cluster: Cluster, visit: Any, axe: Any) -> None:
     guests = [{"type": "vm", "id": 104, "name": MARKUP, "node": "n2"}]
     impact = {"guests": guests, "more_guests": 2, "guests_unknown": ["n3"], "storages": ["vmdata", "`rm all`"]}
-    page = visit(cluster.nodes[0], "#/overview", loses=True).page
     error = problem(1, "error", message=MARKUP, hint=f"{MARKUP} Check `rm all` with `pathmesh status`", **impact)
-    show_problems(page, [error, problem(2, since_before=True, guests_unknown=["n3"]), problem(3, "info")])
+    problems = [error, problem(2, since_before=True, guests_unknown=["n3"]), problem(3, "info")]
+    page = visit(cluster.nodes[0], "#/overview", routes=reporting(problems)).page
     first, second = page.locator(".problem:visible").first, page.locator(".problem:visible").last
     expect(first.get_by_role("heading")).to_have_text(MARKUP)
     expect(first.locator(".problem-step bdi")).to_have_text(f"{MARKUP} Check `rm all` with pathmesh status")
@@ -33,10 +33,9 @@ def test_a_problem_has_the_words_of_the_status_as_text(cluster: Cluster, visit: 
 
 
 def test_many_problems_are_folded_and_other_panels_show_one_line(cluster: Cluster, visit: Any, accessible: Any) -> None:
-    page = visit(cluster.nodes[0], "#/overview", loses=True).page
     problems = [problem(number, "error" if number < 2 else "warning") for number in range(50)]
     problems[0]["message"] = "A long message. " * 20
-    show_problems(page, problems, omitted_problems={"warning": 7, "info": 1})
+    page = visit(cluster.nodes[0], "#/overview", routes=reporting(problems, omitted_problems={"warning": 7, "info": 1})).page
     shown, summary, line = page.locator(".problem-id:visible"), page.locator(".overview-problems summary"), page.locator("#problem-line")
     expect(shown).to_have_text([item["id"] for item in problems[:5]])
     expect(summary).to_have_text("More: 52 warnings, 1 note")
@@ -58,51 +57,50 @@ def test_many_problems_are_folded_and_other_panels_show_one_line(cluster: Cluste
 
 
 def test_a_title_has_a_capital_letter_unless_it_begins_with_a_name(cluster: Cluster, visit: Any) -> None:
-    page = visit(cluster.nodes[0], "#/overview", loses=True).page
     with_names = ["n2: the node is offline.", "a on n2: a path has failed.", "multipathd is slow."]
     messages = ["conflicting changes to LUN vm-04.", *with_names]
-    show_problems(page, [problem(number, message=message) for number, message in enumerate(messages)])
+    problems = [problem(number, message=message) for number, message in enumerate(messages)]
+    page = visit(cluster.nodes[0], "#/overview", routes=reporting(problems)).page
     expect(page.locator(".problem h2")).to_have_text(["Conflicting changes to LUN vm-04.", *with_names])
 
 
 def test_german_problems_keep_what_only_the_agent_can_say(cluster: Cluster, visit: Any) -> None:
-    page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
-    cause = {"id": "host:n2", "kind": "down", "parts": ["host:n2"], "paths": 8, "luns": 4, "nodes": 1, "paths_left": 0}
-    of_cause = problem(2, cause="host:n2", paths_left=3, standard_step="down")
-    show_problems(page, [problem(1, "error", code="no-paths", io_waits=True), of_cause], causes=[cause])
-    error, warning = page.locator(".problem").first, page.locator(".problem").last
+    down = {"kind": "down", "paths": 8, "luns": 4, "nodes": 1, "paths_left": 0}
+    causes = [down | {"id": host, "parts": [host]} for host in ("host:n1", "host:n2", "host:n3")]
+    causes[2] |= {"paths_left": 1, "lacks_access": True}
+    values = {"nodes": "n2", "ports": MARKUP, "details": "pathmesh status 00000005"}
+    step = {"key": "candidates.alone.ip", "values": values, "candidates": ["tcp-dropped", "no-route"], "has_others": True}
+    problems = [
+        problem(1, "error", code="no-paths", io_waits=True),
+        problem(2, cause="host:n1", paths_left=3, standard_step="down"),
+        problem(3, cause="host:n2", paths_left=None, standard_step="down"),
+        problem(4, cause="host:n3", paths_left=1, standard_step="down"),
+        problem(5, reason_step=step),
+        problem(6, reason_step=step | {"key": "of-a-later-version"}),
+    ]
+    page = visit(cluster.nodes[0], "#/overview", routes=reporting(problems, causes=causes), locale="de-DE").page
+    page.locator(".overview-problems summary").click()
+    cards = page.locator(".problem")
+    expect(cards).to_have_count(len(problems))
+    error, with_paths_left, with_other_outages, without_access, with_known_step, with_unknown_step = cards.all()
+
     expect(error.get_by_role("heading")).to_have_text("Die Map hat keine Pfade: vm-01 auf n2. I/O hängt.")
     expect(error.locator("[lang=en]")).to_have_text(["Problem 1.", "Step 1."])
-    expect(warning).to_contain_text("Die LUNs ohne weiteren Fehler haben noch mindestens 3 Pfade.")
-    expect(warning).to_contain_text("Prüfen Sie diese Komponente")
-    expect(warning).not_to_contain_text("Problem 2.")
 
+    expect(with_paths_left).to_contain_text("Die LUNs ohne weiteren Fehler haben noch mindestens 3 Pfade.")
+    expect(with_paths_left).to_contain_text("Prüfen Sie diese Komponente")
+    expect(with_paths_left).not_to_contain_text("Problem 2.")
 
-def test_a_part_whose_outages_belong_to_another_problem_is_translated_so(cluster: Cluster, visit: Any) -> None:
-    page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
-    cause = {"id": "host:n2", "kind": "down", "parts": ["host:n2"], "paths": 8, "luns": 4, "nodes": 1, "paths_left": 0}
-    show_problems(page, [problem(1, cause="host:n2", paths_left=None, standard_step="down")], causes=[cause])
-    expect(page.locator(".problem")).to_contain_text("Die betroffenen LUNs haben wegen eines anderen Fehlers keinen Pfad.")
+    expect(with_other_outages).to_contain_text("Die betroffenen LUNs haben wegen eines anderen Fehlers keinen Pfad.")
 
+    expect(without_access).to_contain_text("Der ALUA-Zustand der verbliebenen Pfade")
+    expect(without_access).not_to_contain_text("mindestens 1 Pfad")
 
-def test_paths_without_access_are_not_translated_as_paths_that_are_left(cluster: Cluster, visit: Any) -> None:
-    page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
-    cause = {"id": "host:n2", "kind": "down", "parts": ["host:n2"], "paths": 8, "luns": 4, "nodes": 1, "paths_left": 1}
-    show_problems(page, [problem(1, cause="host:n2", paths_left=1, standard_step="down")], causes=[cause | {"lacks_access": True}])
-    expect(page.locator(".problem")).to_contain_text("Der ALUA-Zustand der verbliebenen Pfade")
-    expect(page.locator(".problem")).not_to_contain_text("mindestens 1 Pfad")
-
-
-def test_the_step_of_a_reason_is_translated_unless_it_is_unknown(cluster: Cluster, visit: Any) -> None:
-    page = visit(cluster.nodes[0], "#/overview", loses=True, locale="de-DE").page
-    values = {"nodes": "n2", "ports": MARKUP, "details": "pathmesh status 00000001"}
-    step = {"key": "candidates.alone.ip", "values": values, "candidates": ["tcp-dropped", "no-route"], "has_others": True}
-    show_problems(page, [problem(1, reason_step=step), problem(2, reason_step=step | {"key": "of-a-later-version"})])
-    known, unknown = page.locator(".problem-step dd").first, page.locator(".problem-step dd").last
+    known = with_known_step.locator(".problem-step dd")
     expect(known).to_contain_text(f"Die Verbindung von n2 zu {MARKUP} ist unterbrochen")
     expect(known).to_contain_text("Mögliche Gründe: TCP wird verworfen; es gibt keine Route.")
-    expect(known).to_contain_text("pathmesh status 00000001 listet die übrigen Pfade auf.")
-    expect(unknown).to_contain_text("Step 2")
+    expect(known).to_contain_text("pathmesh status 00000005 listet die übrigen Pfade auf.")
+    expect(with_unknown_step.locator(".problem-step dd")).to_contain_text("Step 6")
 
 
 def test_the_messages_of_a_node_have_the_severities_of_the_status(cluster: Cluster, visit: Any) -> None:
@@ -111,9 +109,7 @@ def test_the_messages_of_a_node_have_the_severities_of_the_status(cluster: Clust
     body["nodes"][0]["apply"] |= {"errors": errors, "notes": [{"code": "prune-deferred", "message": "in use"}]}
     body["nodes"][0]["notes"] = ["boot-name: the alias is missing", "initramfs-stale"]
     body["nodes"][0]["note_codes"] = ["boot-name", "initramfs-stale"]
-    page = visit(cluster.nodes[0], "#/nodes", loses=True).page
-    page.route("**/v1/nodes", lambda route: route.fulfill(json=body))
-    page.reload()
+    page = visit(cluster.nodes[0], "#/nodes", routes={"**/v1/nodes": body}).page
     page.locator(".node .opener").first.click()
     messages = page.locator(".node .opened > .problems li")
     expect(messages).to_have_count(5)
@@ -126,8 +122,8 @@ def test_guests_without_a_disk_are_apart_from_those_with_fewer_paths(cluster: Cl
 
     counts = {"more_guests": 1, "guests_without_disk": 2, "guests_with_fewer_paths": 1, "nodes_without_disk": ["n2"]}
     outage = problem(1, "error", guests=[guest(102, "no-disk"), guest(101, "fewer-paths")], **counts)
-    page = visit(cluster.nodes[0], "#/overview", loses=True).page
-    show_problems(page, [outage, problem(2, code="reporter-offline", guests=[guest(103, "unknown")])])
+    problems = [outage, problem(2, code="reporter-offline", guests=[guest(103, "unknown")])]
+    page = visit(cluster.nodes[0], "#/overview", routes=reporting(problems)).page
     rows = page.locator(".problem-guests:visible, .problem-other-guests:visible")
     expect(rows.locator("dt")).to_have_text(["Guests without a disk", "Guests with fewer paths", "Guests at the last report"])
     expect(rows.locator("dd")).to_contain_text(["VM 102 on n2and 1 more", "VM 101 on n1", "VM 103 on n3"])

@@ -9,8 +9,10 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Cluster, Node, wait_for
 from scripts.cluster.sample import LUN_A, device
+from tests.browser.configuration_panel import newest
 from tests.browser.navigation import open_panel
 from tests.browser.nginx import running_nginx
 
@@ -52,7 +54,7 @@ def wait_for_state(page: Page, state: str) -> None:
 
 def test_login_live_updates_and_an_edit_through_nginx(cluster: Cluster, proxy: Proxy, visit: Any) -> None:
     node, other = proxy.node, cluster.nodes[1]
-    opened = visit(node, log_in=False, ignore_https_errors=True)
+    opened = visit(node, log_in=False, warm=True, ignore_https_errors=True)
     page = opened.page
     streams: list[str] = []
     page.on("request", lambda request: streams.append(request.url) if "/v1/events?matrix" in request.url else None)
@@ -76,8 +78,10 @@ def test_login_live_updates_and_an_edit_through_nginx(cluster: Cluster, proxy: P
     page.locator(".part:visible").get_by_label("polling-interval", exact=True).fill("7")
     page.get_by_label("Reason").fill("through nginx")
     page.get_by_label("Reason").press("Enter")
-    wait_for("the edit reaches another node", lambda: other.get("/v1/history?limit=1")["edits"][0]["reason"] == "through nginx")
     page.wait_for_selector(".save-bar", state="hidden")
+    with judging_writes():
+        assert newest(node)["reason"] == "through nginx"
+    wait_for("the edit reaches another node", lambda: other.get("/v1/history?limit=1")["edits"][0]["reason"] == "through nginx")
 
     local = visit(node, log_in=False).page
     local.goto(node.run("web-login", "--local").stdout.strip())

@@ -16,10 +16,7 @@ def test_two_faults(cluster, visit, accessible, seed):
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
         status, headlines, audit = pool.submit(responses_for, seed).result(patient(120))
     problems = status["problems"]
-    page = visit(cluster.nodes[0], "#/overview", loses=True).page
-    page.route("**/v1/status/headlines", lambda route: route.fulfill(json=headlines))
-    page.route("**/v1/audit?*", lambda route: route.fulfill(json=audit))
-    page.reload()
+    page = visit(cluster.nodes[0], "#/overview", routes={"**/v1/status/headlines": headlines, "**/v1/audit?*": audit}).page
     expect(page.locator(".problem .problem-id")).to_have_text([problem["id"] for problem in problems])
     for index, problem in enumerate(problems):
         card = page.locator(".problem").nth(index)

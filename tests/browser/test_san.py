@@ -28,12 +28,33 @@ def go(page: Page, panel: str) -> None:
     open_panel(page, panel.lower())
 
 
+# The next test must wait until the paths of the site have been up for a minute. This test runs meanwhile.
+@pytest.mark.usefixtures("module_site")
+def test_the_namespaces_of_a_subsystem_have_guests(tmp_path_factory: pytest.TempPathFactory, visit: Any, axe: Any) -> None:
+    directory = tmp_path_factory.mktemp("n")
+    cluster, san = Cluster(directory, 2, web=True), SimulatedSan(directory, 2, 4, guests=True, setup="nvme-tcp")
+    san.write()
+    with running(cluster):
+        add_luns(cluster, san)
+        page = visit(cluster.nodes[0], loses=True).page
+        expect(page.locator(".multipath .panel-head")).to_contain_text("4 LUNs on 2 nodes · 1 NVMe subsystem", timeout=SLOW_MS)
+        page.locator("button.lun").click()
+        row = page.locator(".namespaces tbody tr").filter(has_text=san.wwids["vm-02"])
+        expect(row).to_contain_text("VM 102 (db1)", timeout=SLOW_MS)
+        san.fail("vm-02")
+        san.write()
+        expect(row.locator(".state")).to_have_attribute("data-state", "failed", timeout=SLOW_MS)
+        axe(page, "namespaces")
+        go(page, "Overview")
+        expect(page.locator(".problem:visible")).to_contain_text("VM 102 (db1) on n2", timeout=SLOW_MS)
+
+
 def test_an_array_port_fails_and_then_the_rest_of_the_san(
-    site: tuple[Cluster, SimulatedSan], visit: Any, axe: Any, accessible: Any, screenshot: Any
+    module_site: tuple[Cluster, SimulatedSan], visit: Any, axe: Any, accessible: Any, screenshot: Any
 ) -> None:
-    cluster, san = site
+    cluster, san = module_site
     n1 = cluster.nodes[0]
-    opened = visit(n1, loses=True, viewport={"width": 1280, "height": 720})
+    opened = visit(n1, warm=True, loses=True, viewport={"width": 1280, "height": 720})
     opened.allowed.append("status of 422")  # the refusals of a maintenance
     page = opened.page
     skip_settling(page)
@@ -140,22 +161,3 @@ def test_an_array_port_fails_and_then_the_rest_of_the_san(
 
     n1.stop()
     expect(german.locator(".san-answer")).to_have_attribute("data-answer", "offline")
-
-
-def test_the_namespaces_of_a_subsystem_have_guests(tmp_path_factory: pytest.TempPathFactory, visit: Any, axe: Any) -> None:
-    directory = tmp_path_factory.mktemp("n")
-    cluster, san = Cluster(directory, 2, web=True), SimulatedSan(directory, 2, 4, guests=True, setup="nvme-tcp")
-    san.write()
-    with running(cluster):
-        add_luns(cluster, san)
-        page = visit(cluster.nodes[0], loses=True).page
-        expect(page.locator(".multipath .panel-head")).to_contain_text("4 LUNs on 2 nodes · 1 NVMe subsystem", timeout=SLOW_MS)
-        page.locator("button.lun").click()
-        row = page.locator(".namespaces tbody tr").filter(has_text=san.wwids["vm-02"])
-        expect(row).to_contain_text("VM 102 (db1)", timeout=SLOW_MS)
-        san.fail("vm-02")
-        san.write()
-        expect(row.locator(".state")).to_have_attribute("data-state", "failed", timeout=SLOW_MS)
-        axe(page, "namespaces")
-        go(page, "Overview")
-        expect(page.locator(".problem:visible")).to_contain_text("VM 102 (db1) on n2", timeout=SLOW_MS)

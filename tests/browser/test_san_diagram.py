@@ -8,7 +8,7 @@ from playwright.sync_api import Page, Route, expect
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import device
 from tests.browser.navigation import open_panel
-from tests.browser.problems import problem, show_problems, step
+from tests.browser.problems import problem, reporting, step
 from tests.browser.responses import large_san
 
 YES = {"answer": "yes", "reasons": [], "warnings": [], "would_lose": [], "left_out": []}
@@ -58,9 +58,8 @@ def test_16_nodes_and_16_array_ports_are_readable_and_work_with_the_keyboard(clu
 
 
 def test_a_node_in_maintenance_is_marked_and_its_down_paths_are_counted_apart(cluster: Cluster, visit: Any, accessible: Any) -> None:
-    page = visit(cluster.nodes[0], loses=True).page
     window = {"kind": "node", "id": "pve03", "title": "node pve03", "since": "2026-01-05T10:00:00Z", "expires": None, "reason": ""}
-    show_problems(page, [], maintenance=[window], watched={"paths": {"up": 4160, "down": 640}})
+    page = visit(cluster.nodes[0], routes=reporting([], maintenance=[window], watched={"paths": {"up": 4160, "down": 640}})).page
     open_large_san(page, links=[link | {"paths_down": 40 * (link["state"] == "down")} for link in large_san()["links"]])
     expect(page.locator(".san .panel-head")).to_contain_text("80 of the down paths are on pve03 (in maintenance)")
     expect(page.locator(".san-group[data-maintenance]")).to_have_attribute("aria-label", "pve03, in maintenance")
@@ -185,10 +184,10 @@ def test_causes_whose_ports_are_up_are_drawn_and_the_graphs_follow_the_selection
     busy = {"age_seconds": 600, "seconds": 60, "bytes_per_second": 3 << 20, "latency_seconds": 0.25}
     idle = {"age_seconds": 0, "seconds": 60, "bytes_per_second": 0, "latency_seconds": None}
     links = [{"host_port": host, "array_port": port, "points": points} for port, points in ((slow, [busy, idle]), (other, [busy]))]
-    page = visit(cluster.nodes[0], locale="de-DE").page
+    problems = [problem(number, cause=cause["id"], paths_left=4) for number, cause in enumerate(causes)]
+    page = visit(cluster.nodes[0], routes=reporting(problems, causes=causes), locale="de-DE").page
     page.route("**/v1/san/ok-to-stop?*", lambda route: route.fulfill(json=YES))
     page.route("**/v1/san/traffic", lambda route: route.fulfill(json={"node": "pve01", "seconds": 3600, "links": links, "omitted": 0}))
-    show_problems(page, [problem(number, cause=cause["id"], paths_left=4) for number, cause in enumerate(causes)], causes=causes)
     open_large_san(page, causes=causes)
     open_panel(page, "overview")
     expect(page.locator(".problem-heading")).to_contain_text(["sind langsam", "fallen wiederholt aus", "sind langsam", "keinen Pfad"])

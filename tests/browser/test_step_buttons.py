@@ -6,13 +6,14 @@ from typing import Any
 from playwright.sync_api import Page, Request, Route, expect
 
 from agent.cli.root import root
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Cluster, wait_for
 from store.codes.advice import Advice, Role, Step, steps_json
 from store.codes.hints import fill_placeholders
 from store.codes.table import CODE_TABLE
 from tests.agent.pasting import parse
 from tests.browser.configuration_panel import STALE, sections
-from tests.browser.problems import problem, show_problems
+from tests.browser.problems import problem, reporting, show_problems
 
 OFFERS = """async (hints) => {
   const { offersOf } = await import("/static/steps/operations.js");
@@ -38,9 +39,8 @@ def with_advice(number: int, *steps: Step | str) -> dict[str, Any]:
     return problem(number, hint=advice.text, steps=steps_json(advice))
 
 
-def test_which_steps_of_all_codes_get_a_button(cluster: Cluster, visit: Any) -> None:
-    page = visit(cluster.nodes[0]).page
-    table = dict(page.evaluate(TABLE))
+def test_which_steps_of_all_codes_get_a_button(modules: Page) -> None:
+    table = dict(modules.evaluate(TABLE))
     for name, options in table.items():
         command: Any = root
         for word in name.split():
@@ -48,10 +48,10 @@ def test_which_steps_of_all_codes_get_a_button(cluster: Cluster, visit: Any) -> 
         assert set(options) <= {option for parameter in command.params for option in parameter.opts} - OVERRIDES, name
 
     templates = list({step: None for entry in CODE_TABLE.values() for step in entry.advice.steps})
-    assert {offer[0] for offers in offered(page, templates) for offer in offers} == {"defaults set", "lun rescan", "san label"}
+    assert {offer[0] for offers in offered(modules, templates) for offer in offers} == {"defaults set", "lun rescan", "san label"}
     filled = [step._replace(template=fill_placeholders(step.template, VALUES)) for step in templates]
     names = set()
-    for step, offers in zip(filled, offered(page, filled), strict=True):
+    for step, offers in zip(filled, offered(modules, filled), strict=True):
         fitting = [
             command
             for command in step.commands
@@ -94,8 +94,8 @@ def test_which_steps_of_all_codes_get_a_button(cluster: Cluster, visit: Any) -> 
         "constructor",
     ):
         without.append(Step(f"Run `pathmesh {line}`"))
-    assert offered(page, without) == [[]] * len(without)
-    assert page.evaluate(OFFERS, [[Step(resize).json() | {"role": role}] for role in ("first", "of-a-later-version")]) == [
+    assert offered(modules, without) == [[]] * len(without)
+    assert modules.evaluate(OFFERS, [[Step(resize).json() | {"role": role}] for role in ("first", "of-a-later-version")]) == [
         [["lun resize", "vm-01"]],
         [],
     ]
@@ -104,8 +104,8 @@ def test_which_steps_of_all_codes_get_a_button(cluster: Cluster, visit: Any) -> 
 def test_a_step_writes_only_the_change_that_was_shown(cluster: Cluster, visit: Any, axe: Any) -> None:
     n1 = cluster.nodes[0]
     lun = next(row for row in n1.get("/v1/matrix?brief=true")["resources"] if row.get("alias"))
-    page = visit(n1, "#/overview", loses=True, allowed=(STALE,)).page
-    show_problems(page, [with_advice(1, f"If it has one path by design, run `pathmesh lun set {lun['alias']} min-paths=1`")])
+    problems = [with_advice(1, f"If it has one path by design, run `pathmesh lun set {lun['alias']} min-paths=1`")]
+    page = visit(n1, "#/overview", routes=reporting(problems), allowed=(STALE,)).page
     page.get_by_role("button", name="Set min-paths=1 …").click()
     dialog = page.get_by_role("dialog")
     expect(dialog).to_contain_text("min-paths 1")
@@ -117,7 +117,8 @@ def test_a_step_writes_only_the_change_that_was_shown(cluster: Cluster, visit: A
     assert "min-paths" not in sections(n1)[lun["id"]]
     dialog.get_by_role("button", name="Save").click()
     page.wait_for_url("**/#/history?edit=*")
-    assert sections(n1)[lun["id"]].items() >= {"min-paths": "1", "comment": "x"}.items()
+    with judging_writes():
+        assert sections(n1).get(lun["id"], {}).items() >= {"min-paths": "1", "comment": "x"}.items()
 
 
 def test_every_button_writes_what_its_command_says_and_only_when_confirmed(cluster: Cluster, visit: Any, axe: Any) -> None:

@@ -202,11 +202,9 @@ def test_a_retirement_shows_refusals_and_asks_for_volumes_and_unknown_nodes(node
     expect(page.locator(".notice.fault")).to_have_count(0)
 
 
-def change_response(page: Page, path: str, **changes: Any) -> None:
-    def answer(route: Route) -> None:
-        route.fulfill(json=route.fetch().json() | changes)
-
-    page.route(f"**{path}", answer)
+def changed_response(path: str, **changes: Any) -> dict[str, Any]:
+    """Return the routes of a visit that change fields of the agent's response."""
+    return {f"**{path}": lambda route: route.fulfill(json=route.fetch().json() | changes)}
 
 
 @pytest.mark.parametrize(
@@ -214,9 +212,7 @@ def change_response(page: Page, path: str, **changes: Any) -> None:
     [("/v1/whoami", {"may_write": False}, "read-only access"), ("/v1/cluster/level", {"level": 5}, "pathmesh cluster level --raise 6")],
 )
 def test_an_explanation_replaces_the_buttons(nodes: list[Node], visit: Any, path: str, changes: dict[str, Any], explanation: str) -> None:
-    page = visit(nodes[0]).page
-    change_response(page, path, **changes)
-    page.reload()
+    page = visit(nodes[0], routes=changed_response(path, **changes)).page
     page.locator(f".grid-row[data-key='multipath.map {GROWING}'] button.lun").click()
     expect(page.locator(".lun-actions")).to_contain_text(explanation)
     expect(page.locator(".lun-actions button:visible:not(.copy)")).to_have_count(0)
@@ -231,8 +227,8 @@ def test_text_from_peers_stays_text_on_a_german_phone(nodes: list[Node], visit: 
     lun = texts | {"wwid": NEW, "size_bytes": 1, "retired": True, "paths": {"n2": 1}, "fewer_paths": ["n2"]}
     task = texts | {"id": "0a1b2c3d", "operation": "rescan", "wwid": None, "state": "waiting", "created": "2026-01-02T03:04:05Z"}
     invalid = task | {"id": "ffffffff", "operation": None, "state": "invalid", "nodes": [], "luns": []}
-    page = visit(nodes[0], locale="de-DE", viewport={"width": 360, "height": 800}, color_scheme="dark").page
-    change_response(page, "/v1/tasks", tasks=[invalid, task | {"nodes": [node], "luns": [lun]}])
+    routes = changed_response("/v1/tasks", tasks=[invalid, task | {"nodes": [node], "luns": [lun]}])
+    page = visit(nodes[0], routes=routes, locale="de-DE", viewport={"width": 360, "height": 800}, color_scheme="dark").page
     page.goto(page.url.partition("#")[0] + "#/tasks?task=0a1b2c3d")
     expect_states(newest_task(page), "wartet", "Handarbeit nötig")
     page.get_by_role("button", name="Unbekannter Vorgang").click()

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Locator, Page, expect
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import device
@@ -61,7 +62,8 @@ def test_a_good_change_is_continued_and_a_harmful_revert_is_aborted(cluster: Clu
     expect(card).to_have_attribute("data-verdict", "aborted", timeout=SLOW_MS)
     expect(card.locator(".finding").first).to_contain_text("vmpool-a")
     expect(card).to_contain_text("The recovery is not confirmed")
-    assert TRIED in config_text(n1)
+    with judging_writes():
+        assert TRIED in config_text(n1)
     page.get_by_role("button", name="7 → 5, Trial started").first.click()
     expect(page.locator(".entry .rollout", has_text="The trial was aborted")).to_be_visible()
     for fabric in (1, 2):
@@ -90,4 +92,5 @@ def test_no_page_continues_a_trial_that_its_user_is_aborting(cluster: Cluster, v
     other.get_by_role("button", name="Probelauf abbrechen").click()
     other.get_by_role("button", name="Änderung zurücknehmen").click()
     expect(card).to_have_count(0)
-    assert TRIED not in config_text(n1)
+    with judging_writes():
+        assert TRIED not in config_text(n1)

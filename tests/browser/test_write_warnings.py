@@ -156,9 +156,23 @@ def test_the_walk_has_every_module_that_writes() -> None:
     assert writers == WRITERS
 
 
+def check_that_the_dialog_of_a_node_shows_its_warnings_first(n1: Node, visit: Any) -> None:
+    [printed] = wait_for("n3 reports its guests", lambda: warnings_of(n1, "node maintenance n3 on --dry-run"))
+    page = visit(n1, "#/nodes?node=n3", loses=True).page
+    page.locator(".node[data-node=n3]").get_by_role("switch").click()
+    dialog = page.get_by_role("dialog")
+    assert words(printed) in words(dialog.inner_text())
+    dialog.get_by_role("button", name="Start").click()
+    expect(page.locator(".notice", has_text="n3 is in maintenance")).to_be_visible()
+    assert warnings_on(page) == [], "a confirmed warning is not repeated"
+    page.close()
+    assert n1.ask("PUT", "/v1/members/n3/maintenance", {"on": False}).status == 200
+
+
 def test_each_write_shows_the_warnings_of_its_command(site: tuple[Cluster, SimulatedSan], visit: Any, accessible: Any) -> None:
     cluster, san = site
     n1 = cluster.nodes[0]
+    check_that_the_dialog_of_a_node_shows_its_warnings_first(n1, visit)  # while the other nodes still run
     isolate_with_a_conflict(cluster)
     page = visit(n1, "#/configuration?part=defaults", loses=True, allowed=(TRIAL_ENDED,)).page
     walked = set()
@@ -184,15 +198,3 @@ def test_each_write_shows_the_warnings_of_its_command(site: tuple[Cluster, Simul
     close_notices(page)
     save(page)
     expect(page.locator(".notice")).to_contain_text(["No other node has this change yet", "Saved, but so far only on this node."])
-
-
-def test_the_dialog_of_a_node_shows_the_warnings_of_its_command_first(site: tuple[Cluster, SimulatedSan], visit: Any) -> None:
-    n1 = site[0].nodes[0]
-    [printed] = wait_for("n3 reports its guests", lambda: warnings_of(n1, "node maintenance n3 on --dry-run"))
-    page = visit(n1, "#/nodes?node=n3", loses=True).page
-    page.locator(".node[data-node=n3]").get_by_role("switch").click()
-    dialog = page.get_by_role("dialog")
-    assert words(printed) in words(dialog.inner_text())
-    dialog.get_by_role("button", name="Start").click()
-    expect(page.locator(".notice", has_text="n3 is in maintenance")).to_be_visible()
-    assert warnings_on(page) == [], "a confirmed warning is not repeated"
