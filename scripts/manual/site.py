@@ -9,6 +9,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+from scripts.cluster.forked import ForkServer
 from scripts.cluster.nodes import PATHMESH, Node
 from scripts.cluster.patience import patient
 from scripts.cluster.sample import LUN_A, LUN_B, write_luns
@@ -19,7 +20,7 @@ OTHER_PROMPTS = {LOCAL: "n1", "monitor": "n2", "copy": "n3"}
 """The hosts that play a workstation, a monitoring server and a spare machine."""
 COMMAND_SECONDS = 150
 _BOOT = Path(__file__).parent / "host" / "boot"
-_ENVIRONMENT = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "LANG": "C.UTF-8", "TZ": "UTC"}
+ENVIRONMENT = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "LANG": "C.UTF-8", "TZ": "UTC"}
 _FORM_CLUSTER = f"""
 pathmesh init --manage --cluster demo --address {ADDRESSES["n1"]}
 systemctl start pathmesh
@@ -47,10 +48,18 @@ pathmesh config rollout --wait
 
 
 class Site:
-    """The hosts n1, n2 and n3, with Pathmesh installed and the demo's two LUNs mapped. `close` ends all their processes."""
+    """The hosts n1, n2 and n3, with Pathmesh installed and the demo's two LUNs mapped. `close` ends all their processes.
 
-    def __init__(self, directory: Path) -> None:
+    With a `server`, which must have the environment `ENVIRONMENT`, the hosts fork their agents and most commands (`host/pathmesh`).
+    """
+
+    def __init__(self, directory: Path, server: ForkServer | None = None) -> None:
         self._directory = directory
+        self._variables: dict[str, str] = {}
+        self._descriptors: list[int] = []
+        if server is not None:
+            self._variables, descriptor = server.share()
+            self._descriptors = [descriptor]
         self._hosts: dict[str, subprocess.Popen[str]] = {}
         # The switch leads the process group of the whole site. It also ends that group if the test process dies without `close`.
         script = "ip link add br0 up type bridge && echo ready && cat; kill -KILL 0"
@@ -76,7 +85,8 @@ class Site:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            env=_ENVIRONMENT,
+            env=ENVIRONMENT | self._variables,
+            pass_fds=self._descriptors,
             timeout=patient(COMMAND_SECONDS),
             process_group=self._switch.pid,
             check=False,
@@ -101,7 +111,7 @@ class Site:
         (self._directory / name).mkdir()
         write_luns(Node(name, self._directory / name, (0, 0, 0)))
         command = ["unshare", "--mount", "--net", "--uts", str(_BOOT), name, str(self._directory), str(PATHMESH)]
-        host = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=_ENVIRONMENT, process_group=self._switch.pid)
+        host = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT, process_group=self._switch.pid)
         self._hosts[name] = host
         _await_line(host, "booted")
         # Like an iSCSI host, each host has a second address, so `init` and `join` cannot choose one without asking.

@@ -9,11 +9,12 @@ from pathlib import Path
 
 import pytest
 
+from scripts.cluster.forked import ForkServer
 from scripts.cluster.namespaces import why_not
 from scripts.manual.pages import LOCAL, ROOT, Excerpt, commands_in_sentences, pages_with_commands
 from scripts.manual.real_hosts import ON_REAL_HOSTS
 from scripts.manual.runner import run_page
-from scripts.manual.site import Site
+from scripts.manual.site import ENVIRONMENT, Site
 from scripts.manual.terminal import DEMO_COMMAND_IN_A_CLONE, NVME_DEMO_COMMAND, Terminals
 from scripts.manual.tour import TOUR, toured_demo
 
@@ -92,13 +93,14 @@ def require(missing: str, variable: str) -> None:
 class SharedCluster:
     """A cluster that is formed on first use and reset for each further page, because forming one costs more than most pages."""
 
-    def __init__(self, directories: pytest.TempPathFactory) -> None:
+    def __init__(self, directories: pytest.TempPathFactory, server: ForkServer) -> None:
         self._directories = directories
+        self._server = server
         self._site: Site | None = None
 
     def acquire(self) -> Site:
         if self._site is None:
-            self._site = Site(self._directories.mktemp("site"))
+            self._site = Site(self._directories.mktemp("site"), self._server)
             self._site.form_cluster()
         else:
             self._site.reset()
@@ -111,9 +113,15 @@ class SharedCluster:
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedCluster]:
+def server() -> Iterator[ForkServer]:
+    with contextlib.closing(ForkServer(ENVIRONMENT)) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory, server: ForkServer) -> Iterator[SharedCluster]:
     require(why_not(), "PATHMESH_REQUIRE_NETNS")
-    shared = SharedCluster(tmp_path_factory)
+    shared = SharedCluster(tmp_path_factory, server)
     yield shared
     shared.discard()
 
@@ -144,9 +152,9 @@ def test_a_page_works_on_the_sample_cluster(cluster: SharedCluster, page: Excerp
 
 @pytest.mark.slow
 @pytest.mark.netns
-def test_the_first_day_works_on_new_hosts(tmp_path: Path) -> None:
+def test_the_first_day_works_on_new_hosts(tmp_path: Path, server: ForkServer) -> None:
     require(why_not(), "PATHMESH_REQUIRE_NETNS")
-    with contextlib.closing(Site(tmp_path)) as site:
+    with contextlib.closing(Site(tmp_path, server)) as site:
         for page in FIRST_DAY:
             run_page(page, site.run)
 
@@ -155,6 +163,7 @@ def test_the_first_day_works_on_new_hosts(tmp_path: Path) -> None:
 @pytest.mark.netns
 def test_the_tour_does_not_reach_the_agent_of_its_host(tmp_path: Path) -> None:
     require(why_not(), "PATHMESH_REQUIRE_NETNS")
+    # Nothing is forked, because the demo starts its own processes, and the service's process ID must be that of the agent.
     with contextlib.closing(Site(tmp_path)) as site:
 
         def output(command: str) -> str:
