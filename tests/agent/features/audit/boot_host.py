@@ -7,10 +7,10 @@ from agent.features.audit.checks.boot import CHECKS
 from agent.features.audit.facts.boot import SOURCES
 from agent.features.audit.model.check import Examined, NotChecked, Warn
 from apply.files.host_paths import HostPaths
-from apply.host.run_command import HostProgramRunner
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
 from apply.syntax.reader import read_conf
 from tests.agent.features.audit.evidence import evidence_of
+from tests.agent.features.audit.host_programs import run_program
 from tests.apply.host.iscsi_tree import INITIATOR, TARGET, IscsiTree
 
 WWID = "36001405000000000000000000000000a"
@@ -29,13 +29,14 @@ def pool(portal="10.0.1.10", *, kind="iscsi", name="san", more=""):
 class RecordingPrograms:
     """The real programs, with a record of all that they return."""
 
-    output = ""
+    def __init__(self, root):
+        self.root, self.output = root, ""
 
     def sibling(self):
         return self
 
     async def run(self, *argv, seconds, directory=None):
-        result = await HostProgramRunner().run(*argv, seconds=seconds)
+        result = await run_program(self.root, *argv, seconds=seconds)
         self.output += result.stdout + result.stderr
         return result
 
@@ -43,7 +44,7 @@ class RecordingPrograms:
 class BootHost(IscsiTree):
     def __init__(self, root):
         super().__init__(root)
-        self.programs = RecordingPrograms()
+        self.programs = RecordingPrograms(root)
         self.peers = {}
         """The reports of the other nodes that the readers see."""
         self.loaded = "defaults {\npolling_interval 5\nfind_multipaths strict\n}\n"

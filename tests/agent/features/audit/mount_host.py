@@ -8,13 +8,14 @@ from agent.cluster.view.reported_cells import GivenCells
 from agent.features.audit.checks.mounts import CHECKS
 from agent.features.audit.model.check import Examined
 from apply.cells.multipath_map import no_paths
-from apply.host.run_command import HostProgramRunner, ProgramOutput
+from apply.host.run_command import ProgramOutput
 from apply.volumes.unmounts import Unmounts
 from store.codes.maps import NO_PATHS
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.kv import MemoryRecords
 from tests.agent.features.audit.boot_host import WWID, BootHost
 from tests.agent.features.audit.evidence import evidence_of
+from tests.agent.features.audit.host_programs import run_program
 
 OTHER = WWID[:-1] + "b"
 GROUP_UUID = "a" * 32
@@ -49,7 +50,7 @@ class MountHost(BootHost):
 
     async def run(self, program, *arguments, seconds, directory=None):
         if program != "lvm":
-            return await HostProgramRunner().run(program, *arguments, seconds=seconds)
+            return await run_program(self.root, program, *arguments, seconds=seconds)
         self.ran_lvm = True
         if arguments[0] == "lvmconfig":
             return ProgramOutput(0 if arguments[1] in self.lvm_conf else 5, f"name={self.lvm_conf.get(arguments[1])}", "")
