@@ -1,6 +1,7 @@
 """Mutation tests: the simulator must detect each injected protocol bug, by the expected invariant, within a bounded number of seeds."""
 
 from collections.abc import Callable
+from functools import cache
 from typing import Any, NamedTuple
 
 import msgspec
@@ -333,6 +334,8 @@ class Mutant(NamedTuple):
     plant: Callable[[Patch], None]
     attempt: Callable[[int], str]
     breaks: tuple[int, ...]
+    first_seed: int = 1
+    """The seed to try first, because it has killed the mutant. If it no longer does, the test tries all others."""
 
     def kills(self, why: str) -> bool:
         """Return whether this is an expected violation. An engine crash does not count, because the patch itself may cause it."""
@@ -342,14 +345,14 @@ class Mutant(NamedTuple):
 MUTANTS = {
     "seen before commit": Mutant(seen_before_commit, random_run, (1,)),
     "acknowledged before commit": Mutant(acknowledged_before_commit, random_run, (1,)),
-    "truncated delta advances a mark": Mutant(truncated_delta_advances_a_mark, random_run, (2,)),
+    "truncated delta advances a mark": Mutant(truncated_delta_advances_a_mark, random_run, (2,), 3),
     "tombstone compacted by age": Mutant(tombstone_compacted_by_age, random_run, (5,)),
     "dot used again": Mutant(dot_used_again, restored, (4,)),
-    "winner by wall clock": Mutant(winner_by_wall_clock, random_run, (2,)),
-    "deletion wins": Mutant(deletion_wins, random_run, (2,)),
-    "value wins too soon": Mutant(value_wins_too_soon, random_run, (2,)),
-    "concurrent value lost": Mutant(concurrent_value_lost, random_run, (1, 3)),
-    "zombie by time-out": Mutant(zombie_by_time_out, random_run, (5,)),
+    "winner by wall clock": Mutant(winner_by_wall_clock, random_run, (2,), 6),
+    "deletion wins": Mutant(deletion_wins, random_run, (2,), 3),
+    "value wins too soon": Mutant(value_wins_too_soon, random_run, (2,), 8),
+    "concurrent value lost": Mutant(concurrent_value_lost, random_run, (1, 3), 2),
+    "zombie by time-out": Mutant(zombie_by_time_out, random_run, (5,), 2),
     "always caught up": Mutant(always_caught_up, rejoined, (9,)),
     "age is not carried": Mutant(age_is_not_carried, random_run, (6,)),
     "overstated age believed": Mutant(overstated_age_believed, stopped, (6,)),
@@ -358,9 +361,9 @@ MUTANTS = {
     "digest outgrows a message": Mutant(digest_outgrows_a_message, many_edits, (7,)),
     "stopped observer accuses": Mutant(stopped_observer_accuses, stopped, (6,)),
     "retired authors believed": Mutant(retired_authors_believed, only("traitor"), (5,)),
-    "keys not checked": Mutant(keys_not_checked, only("foreign-key"), (1,)),
+    "keys not checked": Mutant(keys_not_checked, only("foreign-key"), (1,), 3),
     "damaged edit believed": Mutant(damaged_edit_believed, only("damaged-edit"), (8,)),
-    "revocation not confirmed": Mutant(revocation_not_confirmed, only("duel"), (8,)),
+    "revocation not confirmed": Mutant(revocation_not_confirmed, only("duel"), (8,), 3),
 }
 
 
@@ -368,18 +371,24 @@ SLOW_TO_KILL = ("retired authors believed", "digest outgrows a message", "tombst
 """The mutants that take longer to find than all others together."""
 
 
+@cache
+def without_mutant(attempt: Callable[[int], str], seed: int) -> str:
+    return attempt(seed)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [pytest.param(name, marks=pytest.mark.nightly if name in SLOW_TO_KILL else ()) for name in MUTANTS])
 def test_the_simulator_kills(name: str, monkeypatch: Patch, capsys: pytest.CaptureFixture[str]) -> None:
     mutant = MUTANTS[name]
+    seeds = sorted(range(1, SEEDS + 1), key=lambda seed: seed != mutant.first_seed)
     with monkeypatch.context() as patch:
         mutant.plant(patch)
-        killed = next(((seed, why) for seed in range(1, SEEDS + 1) if mutant.kills(why := mutant.attempt(seed))), None)
+        killed = next(((seed, why) for seed in seeds if mutant.kills(why := mutant.attempt(seed))), None)
     assert killed is not None, f"{name}: not found in {SEEDS} seeds"
     seed, why = killed
     with capsys.disabled():
         print(f"\n  {name}: killed by seed {seed}: {why[:150]}")
-    assert not mutant.attempt(seed), "the same seed holds without the bug"
+    assert not without_mutant(mutant.attempt, seed), "the same seed holds without the bug"
 
 
 def test_an_unrelated_violation_does_not_kill_a_mutant() -> None:
