@@ -4,9 +4,11 @@ import pytest
 
 from apply.files.main_file import MainFile
 from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
-from apply.reconcile.maps.drift import find_drift
+from apply.reconcile.maps.drift import find_drift, selector_drift, wrong_queueing
 from apply.reconcile.maps.repair import _drift_note
 from apply.syntax.reader import read_conf
+from apply.volumes.names.model import Blocker
+from tests.apply.reconcile.maps.fake_daemon import QUEUES, make_map, make_snapshot
 
 W = "361"
 
@@ -120,3 +122,27 @@ def drift_message(*arguments, **fields):
 def test_the_hint_follows_the_settings_that_differ_in_any_wording(options, mentions_alua, needs_boot):
     hint = _drift_note(W, "a", dict.fromkeys(differences(options, 2), "other words"), None).hint
     assert ("ALUA" in hint, "next boots" in hint) == (mentions_alua, needs_boot)
+
+
+def test_the_hint_warns_before_a_reload_that_may_activate_a_pool():
+    hint = _drift_note(W, "a", {"table": "it differs"}, Blocker("LVM may activate san/pool", "Exclude the pool")).hint
+    assert hint.index("san/pool") < hint.index("Exclude the pool") < hint.index("multipathd reload map a")
+
+
+def test_a_map_without_path_groups_has_no_wrong_selector():
+    assert selector_drift("round-robin 0", Map()) == ""
+
+
+@pytest.mark.parametrize(
+    ("options", "fields", "is_wrong"),
+    [
+        pytest.param({"no_path_retry": "5"}, {}, True, id="unlimited"),
+        pytest.param({}, {}, False, id="set by the host"),
+        pytest.param({"no_path_retry": "5"}, {"queueing": "off", "features": "0"}, False, id="disabled by an admin"),
+        pytest.param({"no_path_retry": "5"}, {"dm_st": "suspend"}, False, id="being reloaded"),
+    ],
+)
+def test_the_queueing_that_needs_a_reconfigure(options, fields, is_wrong):
+    mpath = make_map(**{"queueing": "on", "features": QUEUES} | fields)
+    live = make_snapshot(mpath, config=MainFile(luns={mpath.uuid: {"wwid": mpath.uuid, "no_path_retry": "5"}}).text())
+    assert bool(wrong_queueing(MainFile(luns={mpath.uuid: options}), live, [mpath.uuid])) is is_wrong

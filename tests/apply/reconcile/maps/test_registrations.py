@@ -67,3 +67,11 @@ async def test_a_key_for_all_maps_counts_for_each() -> None:
         A,
         B,
     ]
+
+
+async def test_a_key_from_the_files_of_the_host_blocks_no_other_change() -> None:
+    assert await blocked_wwids(main(), main()) == []
+
+
+async def test_an_empty_key_may_be_replaced() -> None:
+    assert await blocked_wwids(main(), main("0x2"), text=PRINTED.replace("0x1", '""')) == []

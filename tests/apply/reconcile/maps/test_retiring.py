@@ -10,6 +10,7 @@ from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Model
 from apply.files.allow_list_file import disable
 from apply.files.render import render_drop_ins
+from apply.reconcile.maps.retiring import with_saved_sections
 from tests.apply.reconcile.maps.foreign_map_host import DATA, DEVICES, FOREIGN, OTHER, ForeignMapHost, data, desired, other
 
 pytestmark = pytest.mark.anyio
@@ -92,3 +93,11 @@ async def test_retiring_the_last_known_lun_does_not_put_a_restored_node_in_sync(
     host.asked.clear()
     outcome = await host.agent().converge(replace(desired(), retiring=frozenset({DATA}), may_remove=False))
     assert (outcome.state, host.commands) == (ApplyState.PENDING, [])
+
+
+def test_the_shared_options_of_a_map_in_use_outlast_the_last_configured_lun() -> None:
+    verified = desired(data()).rendered
+    verified = verified.with_main(replace(verified.main, defaults={"recheck_wwid": "yes"}, overrides={"dev_loss_tmo": "infinity"}))
+    retained = render_drop_ins(Model(empty=True), digest="d2", tools_version=(0, 9, 4), retained={DATA: "data"})
+    main = with_saved_sections(replace(desired(), rendered=retained, empty=True), verified.files, [DATA]).rendered.main
+    assert (main.defaults.get("recheck_wwid"), main.overrides) == ("yes", {"dev_loss_tmo": "infinity"})

@@ -11,7 +11,9 @@ from apply.config.model import Lun, Model
 from apply.files.find_multipaths import choose_find_multipaths
 from apply.files.render import MAIN_DROP_IN, render_drop_ins
 from apply.reconcile.desired import DesiredState
+from apply.reconcile.maps.unlisted_luns import find_multipaths_notes
 from scripts.memory_records import MemoryRecords
+from tests.apply.reconcile.maps.fake_daemon import make_snapshot
 from tests.apply.reconcile.old_host import OldHost
 
 pytestmark = pytest.mark.anyio
@@ -146,3 +148,8 @@ async def test_strict_in_the_overrides_is_not_reported_as_the_hosts_value(old_ho
         old_host.visible(FIXED, VOLUME)
         (warning,) = (await apply(old_host, FIXED, overrides=overrides)).notes
         assert warning.code == "find-multipaths-pinned" and "from the overrides" in warning.hint
+
+
+@pytest.mark.parametrize(("wwids", "notes"), [((FIXED,), 1), ((), 0)])
+def test_the_value_of_the_host_is_noted_only_while_something_is_configured(old_host: OldHost, wwids: tuple[str, ...], notes: int) -> None:
+    assert len(list(find_multipaths_notes(desired(old_host, *wwids, setting="host"), make_snapshot()))) == notes
