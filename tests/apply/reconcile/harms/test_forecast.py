@@ -9,6 +9,7 @@ from apply.reconcile.harms.built_in import confirmed, learned, remembered
 from apply.reconcile.harms.forecast import next_queueing, present_queueing
 from apply.syntax.reader import read_conf
 from tests.apply.reconcile.harms.outage_host import device
+from tests.apply.reconcile.maps.fake_daemon import QUEUES, make_map, make_snapshot
 from tests.apply.reconcile.restartable_host import A
 
 
@@ -38,3 +39,41 @@ def test_a_built_in_value_counts_only_while_the_daemon_shows_it():
 @pytest.mark.parametrize(("queueing", "seconds"), [("18 chk", 90), ("on", math.inf)])
 def test_a_map_that_shows_no_limit_has_none(queueing, seconds):
     assert present_queueing(daemon(queueing=queueing))[A].seconds == seconds
+
+
+@pytest.mark.parametrize(
+    ("config", "mpath", "retries"),
+    [
+        pytest.param(device("no_path_retry fail"), make_map(queueing="off"), 0, id="no queueing"),
+        pytest.param(device(), make_map(features=QUEUES), 0, id="stale queueing with a path"),
+        pytest.param(device(), make_map(features=QUEUES, failed="ab"), math.inf, id="stale queueing that holds I/O"),
+        pytest.param("", make_map(features=QUEUES, queueing="18 chk"), math.inf, id="unknown configuration"),
+        pytest.param(device("no_path_retry often"), make_map(features=QUEUES, queueing="18 chk"), math.inf, id="invalid value"),
+    ],
+)
+def test_a_map_that_queues_counts_as_unlimited_in_doubt(config, mpath, retries):
+    assert present_queueing(make_snapshot(mpath, config=config))[A].retries == retries
+
+
+def test_the_next_queueing_is_unknown_without_the_configuration_of_the_daemon():
+    assert not next_queueing(make_snapshot(make_map()), {}, {}, [A])[A].is_known
+
+
+FEATURE = device(f'features "{QUEUES}"')
+DEFAULT_RETRIES = "defaults {\nno_path_retry 5\n}\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "retries"),
+    [
+        pytest.param(device("no_path_retry 5", vendor="OTHER"), 0, id="another array"),
+        pytest.param(FEATURE, math.inf, id="the feature alone"),
+        pytest.param(DEFAULT_RETRIES + device() + FEATURE, math.inf, id="the feature in a merged entry"),
+        pytest.param(DEFAULT_RETRIES + FEATURE, None, id="the feature against the defaults"),
+        pytest.param(device("no_path_retry 5", product=".*") + FEATURE, None, id="the feature against a weaker entry"),
+    ],
+)
+def test_the_retries_that_device_sections_give_to_a_map(text, retries):
+    live = make_snapshot(make_map(), config="defaults {\npolling_interval 5\n}\n")
+    queueing = next_queueing(live, {"/etc/multipath.conf": text}, {}, [A])[A]
+    assert (queueing.retries if queueing.is_known else None) == retries
