@@ -14,6 +14,7 @@ from apply.files.allow_list import AllowList
 from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, render_diff, render_drop_ins, sha256
 from apply.reconcile.desired import (
     Changes,
+    Choices,
     DesiredState,
     PlanHold,
     abbreviate_names,
@@ -256,3 +257,17 @@ def test_a_file_unknown_to_the_records_survives_a_rollback_of_their_journal() ->
     assert with_unrecorded_files(old, {}, bare) is old, "as an older version wrote it"
     noted = replace(old, written={name: sha256(file.content) for name, file in bare.items()})
     assert with_unrecorded_files(noted, {}, bare).newer == {MAIN_DROP_IN}
+
+
+@pytest.mark.parametrize(
+    ("options", "conflict", "is_contested"),
+    [
+        ({}, {}, False),
+        ({}, {"is_shared_contested": True}, True),
+        ({}, {"is_interval_contested": True}, False),
+        ({"no_path_retry": "12"}, {"is_shared_contested": True}, False),
+        ({"no_path_retry": "12"}, {"is_interval_contested": True}, True),
+    ],
+)
+def test_a_conflict_about_the_defaults_concerns_the_luns_that_inherit_their_queueing(options, conflict, is_contested):
+    assert Choices({"361": Lun("361", options=options)}, **conflict).is_contested("361") == is_contested

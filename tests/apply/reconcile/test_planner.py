@@ -2,19 +2,24 @@
 
 from dataclasses import replace
 
+import msgspec
 import pytest
 
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.config.model import Lun
+from apply.files.find_multipaths import FindMultipaths
 from apply.files.friendly_names import friendly_names_file, names_in_drop_in
 from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, RenderedFile, hashes_of
 from apply.multipathd.client import DaemonDown, NotInstalled
+from apply.multipathd.topology import DaemonPath, Map, PathGroup, Topology
 from apply.reconcile import probes
 from apply.reconcile.journal import CheckerSettings, CheckerTrial, Journal, JournalState, OwnedLine, RejectedChecker
 from apply.reconcile.maps.retiring import check_pruning
 from apply.reconcile.names.keeper import last_refusals
 from apply.reconcile.plan import Action, Mode, Naming
-from apply.reconcile.preflight import lost_names, name_conflicts
+from apply.reconcile.preflight import lost_names, name_conflicts, preflight_errors, with_unverified_aliases
+from apply.reconcile.unmanaged_maps import names_of_absent_luns, with_preserved_names
+from apply.syntax.reader import read_conf
 from apply.volumes.names.model import Rename, RenameVerdict
 from store.codes.finding import Finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED, MAP_AT_RISK, WWID_CREATE_FAILED
@@ -27,12 +32,22 @@ APPLIED = BARE.after(BARE.plan(DATA))
 SETTINGS = CheckerSettings("", "")
 REJECTED = JournalState(rejected_checkers=(RejectedChecker(CheckerTrial(("LAB", "SAN"), "tur", SETTINGS, None), "rdac", A, "data"),))
 FIRST_RELEASE = JournalState(outcome=ApplyOutcome(ApplyState.FAILED, DATA.digest, errors=(ApplyError(FOREIGN_MAP_AFFECTED, "refused"),)))
+LATER_RELEASE = JournalState(outcome=msgspec.structs.replace(FIRST_RELEASE.outcome, keeps_names=True))
+INTERRUPTED = replace(APPLIED.files.records, journal=Journal("d0", {}, saved=APPLIED.files.records.committed.hashes))
 RISK = {probes.STALE_PATHS: lambda _: {B: Finding(MAP_AT_RISK, "a path leads to another disk")}}
 OCCUPIED = {probes.OTHER_DEVICES: lambda names: dict.fromkeys(names, Finding(ALIAS_CONFLICT, "occupied"))}
 
 
 def host_with(**fields):
     return replace(BARE, files=observed(**fields))
+
+
+def applied_with(**fields):
+    return replace(APPLIED, files=replace(APPLIED.files, **fields))
+
+
+def waiting(wanted):
+    return replace(wanted, may_remove=False, waits=True)
 
 
 def failing(error):
@@ -47,6 +62,7 @@ CASES = {
     "unknown version in a teardown": (APPLIED, replace(desired(), error=DaemonDown("down")), Mode.NORMAL, {}, Action.WRITE),
     "edited file": (EDITED, DATA, Mode.FORCED, NO_QUESTION, Action.HOLD),
     "removal that must wait": (APPLIED, desired(may_remove=False), Mode.NORMAL, {}, Action.HOLD),
+    "rename that needs consent": (APPLIED, waiting(desired(Lun(A, "other"))), Mode.NORMAL, {}, Action.HOLD),
     "tools needed": (BARE, DATA, Mode.NORMAL, NO_TOOLS, Action.FAIL),
     "tools not needed": (BARE, replace(DATA, needed=False), Mode.NORMAL, NO_TOOLS, Action.WITHOUT_DAEMON),
     "teardown without tools": (APPLIED, desired(), Mode.NORMAL, NO_TOOLS, Action.WITHOUT_DAEMON),
@@ -56,8 +72,11 @@ CASES = {
     "preflight before risks": (BARE, DATA, Mode.NORMAL, OCCUPIED | RISK, Action.REFUSE),
     "user of a path": (BARE, DATA, Mode.NORMAL, {probes.PATH_USERS: lambda _: {A: "a unit is bound to it"}}, Action.REFUSE),
     "written": (APPLIED, DATA, Mode.NORMAL, OCCUPIED | RISK, Action.VERIFY),
+    "written by an interrupted apply": (applied_with(records=INTERRUPTED), DATA, Mode.NORMAL, {}, Action.WRITE),
     "first release": (host_with(records=FIRST_RELEASE), DATA, Mode.NORMAL, {}, Action.REPEAT_REFUSAL),
     "first release, forced": (host_with(records=FIRST_RELEASE), DATA, Mode.FORCED, {}, Action.WRITE),
+    "refused by a later release": (host_with(records=LATER_RELEASE), DATA, Mode.NORMAL, {}, Action.WRITE),
+    "map at risk, but only the backups are missing": (applied_with(backups={}), DATA, Mode.NORMAL, RISK, Action.WRITE),
     "map at risk": (BARE, DATA, Mode.NORMAL, RISK, Action.POSTPONE),
     "new LUN": (BARE, DATA, Mode.NORMAL, {}, Action.WRITE),
 }
@@ -160,3 +179,85 @@ def test_a_names_file_that_loses_one_name_and_gains_another_is_written_with_both
     plan = replace(host, files=replace(host.files, installed=interrupted, records=records)).plan(DATA)
     assert names_in_drop_in(plan.changes.install) == {B: "mpathb", C: "mpathc"}
     assert list(plan.changes.install) == [NAMES_DROP_IN, MAIN_DROP_IN]
+
+
+def test_only_a_host_on_which_everything_is_written_is_reloaded():
+    changed = replace(applied_with(fingerprint="changed"), maps={A: "wrong"})
+    assert changed.plan(DATA).reloads
+    assert not replace(changed, files=replace(changed.files, backups={})).plan(DATA).reloads
+
+
+def test_a_plan_without_the_daemon_frees_no_name():
+    plan = planned(DATA, observed())
+    assert (plan.to_free, plan.must_free_names) == (frozenset(), False)
+
+
+def test_a_forced_apply_on_a_waiting_node_needs_the_maps_to_decide_what_it_withholds():
+    replies = iter([DaemonDown("restarting"), APPLIED.snapshot()])
+    with pytest.raises(DaemonDown):
+        APPLIED.plan(waiting(desired(Lun(A, "data"), Lun(B, "new"))), Mode.FORCED, {probes.SNAPSHOT: lambda _: next(replies)})
+
+
+def test_a_waiting_node_asks_for_no_consent_if_it_loses_nothing():
+    plan = APPLIED.plan(waiting(desired(Lun(A, "data"), Lun(B, "new"))))
+    assert (plan.decision.action, plan.withheld, plan.notes) == (Action.WRITE, (), ())
+
+
+@pytest.mark.parametrize("waits", [False, True])
+def test_shorter_queueing_needs_consent_only_on_a_waiting_node(waits):
+    host = replace(BARE.after(BARE.plan(desired(Lun(A, "data"), no_path_retry="queue"))), users={A: MOUNTED})
+    failed = PathGroup(paths=(DaemonPath(dev="sda", dev_t="8:0", dm_st="failed", dev_st="running", chk_st="faulty"),))
+    queueing = Map(uuid=A, name="data", queueing="on", features="1 queue_if_no_path", path_groups=(failed,))
+    live = replace(host.snapshot(), topology=Topology((queueing,)))
+    wanted = desired(Lun(A, "data"), no_path_retry="fail")
+    plan = host.plan(waiting(wanted) if waits else wanted, answers={probes.SNAPSHOT: lambda _: live})
+    assert (list(plan.keeping.kept), bool(plan.withheld)) == ([A], waits)
+
+
+def test_an_unmanaged_map_causes_no_write_on_a_host_in_the_desired_state():
+    host = applied_with(foreign={"/etc/multipath/conf.d/99.conf": "defaults {\nuser_friendly_names yes\n}\n"})
+    plan = replace(host, maps={A: "data", B: "mpathb"}).plan(DATA)
+    assert (plan.decision.action, plan.changes.install) == (Action.VERIFY, {})
+
+
+@pytest.mark.parametrize(("pinned", "lines"), [(True, (B,)), (False, ())])
+def test_an_unmanaged_map_needs_no_line_while_the_host_maps_every_lun(pinned, lines):
+    host = replace(host_with(foreign={OWN_FILE: "defaults {\nfind_multipaths greedy\n}\n"}), maps={B: B})
+    plan = host.plan(replace(DATA, find_multipaths=FindMultipaths(pinned, host_value="greedy")))
+    assert (plan.decision.action, plan.unmanaged_wwids) == (Action.WRITE, lines)
+
+
+@pytest.mark.parametrize(
+    ("defaults", "names"),
+    [
+        ("user_friendly_names yes", {B: "mpathb"}),
+        ("user_friendly_names no", {}),
+        ("user_friendly_names yes\nbindings_file /srv/bindings", {}),
+    ],
+)
+def test_an_absent_lun_has_a_name_only_in_a_bindings_file_that_multipathd_uses(defaults, names):
+    host = host_with(foreign={OWN_FILE: f"defaults {{\n{defaults}\n}}\n"}, bindings=f"mpathb {B}\n", allowed=allow_list([B]))
+    assert names_of_absent_luns(planned(DATA, host.files, live=host.snapshot())) == names
+
+
+@pytest.mark.parametrize(("hidden", "codes"), [(B, [FOREIGN_MAP_AFFECTED]), (C, [])])
+def test_new_overrides_must_not_hide_an_unmanaged_map(hidden, codes):
+    host = replace(host_with(allowed=allow_list([B])), maps={B: B})
+    wanted = desired(Lun(A, "data"), overrides=f"blacklist {{\nwwid {hidden}\n}}\n")
+    assert [error.code for error in answered(preflight_errors(planned(wanted, host.files, live=host.snapshot())))] == codes
+
+
+@pytest.mark.parametrize(("journal", "reassigned"), [(Journal("d0", {}), {B: ""}), (None, {})])
+def test_an_alias_that_no_file_sets_is_taken_from_its_map_only_after_an_interrupted_apply(journal, reassigned):
+    loaded = read_conf(f"multipaths {{\nmultipath {{\nwwid {B}\nalias data\n}}\n}}\n")
+    live = replace(replace(BARE, maps={B: "data"}).snapshot(), config=loaded)
+    plan = planned(DATA, observed(records=JournalState(journal)), live=live)
+    assert answered(with_unverified_aliases(plan)).reassigned == reassigned
+
+
+@pytest.mark.parametrize(("withholds", "names"), [(True, {A: "former"}), (False, {})])
+def test_a_configured_lun_keeps_its_preserved_name_while_changes_are_withheld(withholds, names):
+    wanted = desired(Lun(A))
+    host = observed(installed={**wanted.rendered.files, NAMES_DROP_IN: friendly_names_file({A: "former"})})
+    target, _ = answered(with_preserved_names(wanted, host, withholds=withholds))
+    assert names_in_drop_in(target.rendered.files) == names
