@@ -66,3 +66,10 @@ async def test_lines_whose_ownership_cannot_be_confirmed_are_withdrawn(host):
     with pytest.raises(UnavailableError, match="disk is full"):
         await host.allow(A)
     assert not read_allow_list(host.path).active
+
+
+async def test_nothing_is_recorded_if_every_line_exists(host):
+    host.write_foreign_line(A)
+    assert await host.allow(A) == ()
+    records = await JournalStore(host.records).load()
+    assert (records.journal, records.owned) == (None, {})

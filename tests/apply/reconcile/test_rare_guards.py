@@ -6,8 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
+from apply.cells.local_values import LocalValue
+from apply.cells.map_names import KeptName
 from apply.config.model import Lun
 from apply.files.host_paths import HostPaths
+from apply.files.render import MAIN_DROP_IN
 from apply.multipathd.client import DaemonDown, DaemonTimeout
 from apply.multipathd.control import DaemonControl, DaemonTiming, ReconfigureFailed, ReconfigurePending
 from apply.multipathd.map_states import MapState, MapStates, PathState
@@ -15,18 +18,23 @@ from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, Topology
 from apply.reconcile import probes
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal import Journal, JournalState
+from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps.missing import MissingMaps
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.retiring import with_retiring_luns
 from apply.reconcile.maps.side_effects import side_effects
 from apply.reconcile.names.keeper import next_names
+from apply.reconcile.names.rename_log import RenameLog
+from apply.reconcile.plan import Pruning
 from apply.reconcile.preflight import is_refused_since_first_release, preflight_errors
 from apply.reconcile.prober import bound_names
 from apply.reconcile.reconciler import Reconciler
-from apply.reconcile.steps import ReconcileSteps
+from apply.reconcile.steps import MapsAtRisk, PlanOutdated, ReconcileSteps
+from apply.reconcile.transaction import ApplyTransaction
 from apply.syntax.reader import read_conf
+from apply.volumes.names.model import Rename
 from store.codes.finding import Finding
-from store.codes.host import FOREIGN_MAP_AFFECTED, MAP_AT_RISK
+from store.codes.host import FOREIGN_MAP_AFFECTED, MAP_AT_RISK, UDEV_NOT_TOLD, WAITING_IO, WRITE_FAILED
 from store.errors import MonitorModeError, UnavailableError
 from store.kv import MemoryRecords
 from tests.apply.reconcile.planning import answered, observed, planned
@@ -58,11 +66,29 @@ class ScriptedDaemon:
         await self.read()
         return self.states
 
+    async def ask(self, command):
+        pytest.fail(f"unexpected command: {command}")
+
     async def poll_until(self, check, _acceptable):
         return check(await self.read())
 
     async def add_map(self, wwid):
         self.added.append(wwid)
+
+
+class ScriptedUdev:
+    """A udev whose triggers fail with `error`. `calls` has the devices of each trigger, and "settle" for each wait."""
+
+    def __init__(self, error=""):
+        self.error = error
+        self.calls = []
+
+    async def trigger_change(self, devices):
+        self.calls.append(list(devices))
+        return self.error
+
+    async def settle(self):
+        self.calls.append("settle")
 
 
 def snapshot(names, defaults=""):
@@ -84,6 +110,10 @@ def steps_with(**parts):
 def map_guard(daemon, stale_paths=None):
     host = make_reconcile_host()
     return MapGuard(daemon, MemoryRecords(), host.sizes, lambda: 0.0, stale_paths or host.stale_paths, host.activation)
+
+
+def reconciler_with(paths, daemon, records=None, **host):
+    return Reconciler(paths, daemon, records or MemoryRecords(), lambda: 0.0, host=make_reconcile_host(**host))
 
 
 @pytest.fixture
@@ -143,6 +173,30 @@ def test_only_a_refusal_for_names_outlasts_the_upgrade_from_the_first_release(co
     assert is_refused_since_first_release(new_plan(DATA, host=observed(records=JournalState(outcome=failed)))) == still_applies
 
 
+async def test_a_preview_fails_with_any_error_but_that_of_an_unreachable_daemon(paths):
+    reconciler = reconciler_with(paths, ScriptedDaemon(error=DaemonDown("gone")))
+    assert not (await reconciler.preview(desired(DATA))).daemon
+    with pytest.raises(UnavailableError, match="unreadable"):
+        await reconciler.preview(dataclasses.replace(desired(DATA), error=UnavailableError("unreadable", code=WRITE_FAILED)))
+
+
+async def staged_files(plan):
+    staged = []
+    async with steps_with(dropins=SimpleNamespace(prepare=staged.extend, clear_temporaries=lambda: None)).stage_files(plan):
+        return staged
+
+
+async def test_the_files_of_a_rollback_are_staged_unless_the_apply_is_a_teardown():
+    saved = desired(Lun(A, "former")).rendered.files
+    assert (MAIN_DROP_IN, saved[MAIN_DROP_IN]) in await staged_files(new_plan(DATA, host=observed(installed=saved)))
+    assert await staged_files(new_plan(host=observed(installed=saved))) == []
+
+
+async def test_the_file_that_frees_the_names_of_a_swap_is_staged():
+    plan = new_plan(DATA, Lun(B, "other"), live=snapshot({A: "other", B: "data"}))
+    assert (MAIN_DROP_IN, plan.freeing_main(plan.main)) in await staged_files(plan)
+
+
 # -- the files and the reconfigure ----------------------------------------------------------------------------------------
 
 
@@ -187,6 +241,42 @@ async def test_new_names_are_withdrawn_only_if_the_daemon_cannot_have_read_them(
     assert bool(restored) == is_restored
 
 
+@pytest.mark.parametrize(("risk", "attempts"), [(MapsAtRisk, 1), (PlanOutdated, 2)])
+async def test_a_refusal_by_the_last_look_postpones_the_apply_and_only_an_outdated_plan_is_repeated(paths, monkeypatch, risk, attempts):
+    written = []
+
+    async def write(_, attempt):
+        written.append(attempt)
+        assert len(written) <= attempts
+        raise risk([Finding(MAP_AT_RISK, "the map would shrink")])
+
+    monkeypatch.setattr(ApplyTransaction, "write", write)
+    outcome = await reconciler_with(paths, ScriptedDaemon(snapshot({}), MapStates({}, PATHS))).converge(desired(DATA))
+    assert (outcome.state, [error.code for error in outcome.errors], len(written)) == (ApplyState.PENDING, [MAP_AT_RISK], attempts)
+
+
+async def test_the_rename_of_a_reconfigure_is_reported_when_the_attempt_ends(paths):
+    async def run(planning):
+        return answered(planning)
+
+    renames = []
+    installed = desired(DATA).rendered.files
+    daemon = ScriptedDaemon(snapshot({A: "former"}), MapStates({}, {}))
+    steps = steps_with(
+        paths=paths,
+        dropins=SimpleNamespace(installed=lambda: installed),
+        daemon=daemon,
+        map_guard=map_guard(daemon),
+        prober=SimpleNamespace(run=run),
+        rename_log=RenameLog(renames.append),
+        host=make_reconcile_host(),
+    )
+    await steps._take_last_look(Attempt.of(new_plan(DATA, live=daemon.last)), is_rollback=False)
+    daemon.states = MapStates({A: QUEUEING_MAP}, PATHS)
+    await steps.rename_log.finish(daemon)
+    assert renames == [Rename(A, "former", "data")]
+
+
 # -- afterwards -----------------------------------------------------------------------------------------------------------
 
 
@@ -226,3 +316,75 @@ async def test_a_missing_map_is_created_only_on_paths_that_still_lead_to_its_lun
 def test_a_change_of_access_or_queueing_is_reported_unless_the_paths_explain_it(before, after, codes):
     snapshots = [MapStates({A: QUEUEING_MAP._replace(**fields)}, PATHS) for fields in (before, after)]
     assert [note.code for note in side_effects(new_plan(DATA), *snapshots)] == codes
+
+
+async def test_an_unchanged_host_is_verified_without_another_query(paths):
+    steps = steps_with(paths=paths, daemon=ScriptedDaemon(error=DaemonDown("gone")), host=make_reconcile_host())
+    assert not (await steps.read_back(Attempt.of(new_plan()), untouched=snapshot({}))).errors
+
+
+@pytest.mark.parametrize(("ready", "calls"), [((B,), ["settle"]), ((), [])])
+async def test_an_apply_that_names_no_map_waits_for_udev_only_before_it_removes_a_line(ready, calls):
+    udev = ScriptedUdev()
+    plan = dataclasses.replace(new_plan(DATA, live=snapshot({A: "data"})), pruning=Pruning(ready))
+    await steps_with(host=make_reconcile_host(udev=udev)).wait_for_udev(plan)
+    assert udev.calls == calls
+
+
+async def test_a_failed_trigger_is_retried_although_no_outcome_has_its_note():
+    udev = ScriptedUdev("udevadm failed")
+    steps = steps_with(host=make_reconcile_host(udev=udev))
+    plan = new_plan(DATA, live=snapshot({}))
+    await steps.trigger(Attempt.of(plan), [A])
+    await steps.retry_triggers(Attempt.of(plan), plan.live)
+    assert udev.calls == [["sda"], ["sda"]]
+
+
+async def test_an_apply_that_writes_nothing_retries_the_trigger_and_stores_its_outcome(paths):
+    records = MemoryRecords()
+    await JournalStore(records).record(ApplyOutcome(ApplyState.IN_SYNC, "d0", notes=(ApplyError(UDEV_NOT_TOLD, "udevadm failed"),)))
+    udev = ScriptedUdev()
+    outcome = await reconciler_with(paths, ScriptedDaemon(snapshot({})), records, udev=udev).converge(desired())
+    assert (udev.calls, outcome.notes) == ([["sda"]], ())
+    assert (await JournalStore(records).load()).outcome == outcome
+
+
+async def test_a_rename_between_two_applies_is_reported(paths):
+    renames = []
+    daemon = ScriptedDaemon()
+    reconciler = reconciler_with(paths, daemon, on_rename=renames.append)
+    for name in ("former", "data"):
+        daemon.last = snapshot({A: name})
+        await reconciler.converge(desired())
+    assert renames == [Rename(A, "former", "data")]
+
+
+@pytest.mark.parametrize(("has_reconfigured", "is_in_effect"), [(True, True), (True, False), (False, True)])
+async def test_built_in_values_are_learned_only_from_files_that_the_daemon_has_just_read(paths, has_reconfigured, is_in_effect):
+    live = dataclasses.replace(snapshot({}), config=read_conf("devices {\ndevice {\nvendor LAB\nproduct SAN\nno_path_retry 30\n}\n}\n"))
+    attempt = Attempt.of(new_plan(DATA, live=live))
+    attempt.has_reconfigured = has_reconfigured
+    attempt.is_in_effect = is_in_effect
+    committed = await reconciler_with(paths, ScriptedDaemon(live))._transaction._committed_files(attempt, {})
+    assert (("LAB", "SAN", None, "no_path_retry", "30") in committed.built_in) == (has_reconfigured and is_in_effect)
+
+
+@pytest.mark.parametrize(("code", "differing"), [(WAITING_IO, {A}), (WRITE_FAILED, set())])
+def test_a_failed_apply_reports_drift_only_if_its_errors_concern_single_maps(paths, code, differing):
+    failed = ApplyOutcome(ApplyState.FAILED, "d1", errors=(ApplyError(code, "failed"),))
+    assert reconciler_with(paths, None)._with_drift(new_plan(DATA), failed, [], frozenset({A})).differing == differing
+
+
+@pytest.mark.parametrize(("has_read_daemon", "applied", "is_kept"), [(True, "d1", False), (True, "d0", True), (False, "d1", True)])
+async def test_the_local_values_are_updated_only_for_files_that_are_in_effect(paths, has_read_daemon, applied, is_kept):
+    live = snapshot({A: "data"})
+    outcome = ApplyOutcome(ApplyState.FAILED, "d1", applied, local_values=(LocalValue("/etc/multipath.conf", "failback", "manual"),))
+    plan = new_plan(DATA, live=live if has_read_daemon else None)
+    assert bool((await reconciler_with(paths, ScriptedDaemon(live))._with_local_values(plan, outcome)).local_values) == is_kept
+
+
+@pytest.mark.parametrize(("live", "wwids"), [(snapshot({A: "former"}), [A]), (None, [])])
+def test_a_kept_name_has_a_note_if_the_maps_were_read(paths, live, wwids):
+    outcome = ApplyOutcome(ApplyState.IN_SYNC, "d1", kept={A: KeptName(A, "former", "data", "it is mounted")})
+    notes = reconciler_with(paths, ScriptedDaemon(live))._with_last_notes(new_plan(DATA, live=live), outcome).notes
+    assert [note.wwid for note in notes] == wwids
