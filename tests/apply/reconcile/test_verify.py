@@ -11,6 +11,7 @@ from apply.multipathd.topology import DaemonPath as DevPath
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, PathGroup, Topology
 from apply.reconcile import probes
 from apply.reconcile.foreign_conf import check_foreign_files
+from apply.reconcile.journal import CheckerSettings, CheckerTrial
 from apply.reconcile.preflight import name_conflicts
 from apply.reconcile.prober import other_devices
 from apply.reconcile.unmanaged_maps import affected_maps
@@ -259,3 +260,30 @@ def test_fpin_awaits_a_restart_unless_a_file_overrides_it() -> None:
 def test_an_unmanaged_map_must_keep_its_name(name, expected):
     findings = verify_host(WantedState(MAIN, {}, others={"362": "mpatha"}), snapshot(a_map("362", name)))
     assert codes(findings.errors) == expected
+
+
+@pytest.mark.parametrize("wanted", [{}, {"marginal_pathgroups": "fpin"}], ids=["not configured", "in effect"])
+def test_a_daemon_that_has_fpin_awaits_no_restart(wanted):
+    result = verify_host(WantedState(MainFile(wanted), {}), snapshot(config="defaults {\nmarginal_pathgroups fpin\n}\n"))
+    assert (result.errors, result.notes) == ((), ())
+
+
+@pytest.mark.parametrize(
+    ("wanted", "loaded", "expected"),
+    [({}, "20", []), ({"polling_interval": "5"}, "soon", ["overridden-locally"])],
+    ids=["not configured", "not a number"],
+)
+def test_a_polling_interval_at_its_maximum_need_not_be_capped(wanted, loaded, expected):
+    live = snapshot(config=f"defaults {{\npolling_interval {loaded}\nmax_polling_interval {loaded}\n}}\n")
+    assert codes(verify_host(WantedState(MainFile(wanted), {}), live).errors) == expected
+
+
+@pytest.mark.parametrize(
+    ("maps", "is_blamed"),
+    [([a_map("361", checked="faulty")], True), ([a_map("361", paths=0)], False), ([], False)],
+    ids=["failed paths", "no path", "no map"],
+)
+def test_a_new_checker_is_blamed_only_for_a_map_that_has_paths(maps, is_blamed):
+    trial = CheckerTrial(("LAB", "SAN"), "tur", CheckerSettings("rdac", ""), CheckerSettings("", ""))
+    findings = verify_host(WantedState(MAIN, {}, working={"361": "a"}, checkers={"361": trial}), snapshot(*maps))
+    assert ("361" in findings.failed_checkers) == is_blamed
