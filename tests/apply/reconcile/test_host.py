@@ -19,6 +19,7 @@ from apply.files.header import with_body
 from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, RenderedFile
 from apply.multipathd.control import DaemonTiming
 from apply.reconcile.desired import DesiredState
+from scripts.cluster.lost_writes import judging_writes
 from scripts.memory_records import MemoryRecords
 from store.failpoints import FAILPOINTS
 from tests.apply.reconcile.restartable_host import HAND, IMPATIENT, TIMING, A, B, C, Crash, D, E, RestartableHost, desired, dying_at
@@ -716,7 +717,8 @@ async def test_a_crash_at_any_point_is_survived(tmp_path: Path, case: str) -> No
             assert not {HAND, C} & (await host.remembered()).owned.keys()
             assert all(row.confirmed for row in (await host.remembered()).owned.values())
             await after.converge(wanted)
-            assert await host.state() == end, f"after a crash at {point} (call {number})"
+            with judging_writes():
+                assert await host.state() == end, f"after a crash at {point} (call {number})"
 
 
 @pytest.mark.slow
@@ -874,7 +876,8 @@ async def test_a_crash_at_every_step_leaves_the_old_or_the_new_state(tmp_path: P
                 assert set(host.active) == set(before["allowed"]), where  # type: ignore[call-overload]
             else:
                 await after.converge(wanted)
-                assert await host.state() == end, where
+                with judging_writes():
+                    assert await host.state() == end, where
 
 
 async def test_the_crash_cases_reach_every_point(tmp_path: Path) -> None:
