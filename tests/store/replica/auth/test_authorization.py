@@ -2,12 +2,13 @@
 
 from typing import Any
 
+import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from store.limits import limit
-from store.replica.auth.authorization import CLUSTER_KEY, AuthorTable
+from store.replica.auth.authorization import CLUSTER_KEY, AuthorTable, founder
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, SignedEdit, decode_edit
@@ -204,3 +205,20 @@ def test_a_copy_is_independent() -> None:
     assert table.admissions == {} and table.unauthorized == {} and table.admitted_at == {} and not table.witnesses
     assert copy.witnesses == {edit.dot}
     assert edit.kind == CHANGE
+
+
+def test_an_author_that_was_never_admitted_is_not_authorized() -> None:
+    replica = cluster()
+    assert replica.is_void(Scribe.edit("n9", {"defaults": {}}, replica.registers.clock))
+
+
+def test_an_edit_without_changes_is_no_key_rotation() -> None:
+    replica = cluster()
+    assert replica.admit(Scribe.edit("n3", {}, replica.registers.clock)) is Admission.REFUSED
+
+
+@pytest.mark.parametrize("fields", [{"counter": 2}, {"context": {Scribe.actor("n2"): 1}}, {"identity": Scribe.actor("n2")}])
+def test_a_founding_edit_has_no_past_and_no_other_owner(fields: dict[str, Any]) -> None:
+    edit = Scribe.founding("n1").edit
+    assert founder(edit, Scribe.cluster) is not None
+    assert founder(msgspec.structs.replace(edit, **fields), Scribe.cluster) is None

@@ -5,16 +5,18 @@ import pytest
 
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
+from store.replica.auth.authorization import proven_removal
 from store.replica.auth.key_rotation import (
     CURVE_PROOF,
     ballot,
+    claimed_successor,
     curve_key_of,
     possession_message,
     replacement_value,
     rotation_value,
     successor_actor,
 )
-from store.replica.auth.members import Role
+from store.replica.auth.members import Role, member_value, retirement_value
 from store.replica.replica import Admission
 from tests.support.edits import Scribe, Story
 
@@ -123,3 +125,60 @@ def test_a_proof_that_is_not_hexadecimal_is_refused():
     _, changes = rotation("e", Role.EDITOR)
     changes["member/e"][CURVE_PROOF] = "no number"
     assert s.replica().admit(s.write("e", changes)) is Admission.REFUSED
+
+
+@pytest.mark.parametrize("role", list(Role))
+def test_every_role_must_prove_that_it_holds_the_new_key(role):
+    s = Story(m=role)
+    replica, (new, changes) = s.replica(), rotation("m", role)
+    assert replica.admit(s.write("m", changes)) is Admission.READY
+    proof = new.signing_key + Scribe.sign("another key", possession_message(Scribe.actor("m"), new.actor))
+    assert replica.admit(s.write("m", {"member/m": rotation_value(new, Scribe.actor("m"), proof)})) is Admission.REFUSED
+
+
+def test_a_member_cannot_rotate_to_an_actor_that_is_already_admitted():
+    s = Story(o="observer")
+    new, changes = rotation("o", Role.OBSERVER)
+    admitted = s.write("f", {"member/o": member_value(new)})
+    assert s.replica().admit(s.write("o", changes, admitted)) is Admission.REFUSED
+
+
+def test_a_rotation_changes_no_other_key_and_succeeds_only_its_own_author():
+    new, changes = rotation("e", Role.EDITOR)
+    assert claimed_successor("e", Scribe.edit("e", changes).edit) == new
+    assert claimed_successor("e", Scribe.edit("e", changes | {"defaults": {}}).edit) is None
+    assert claimed_successor("e", Scribe.edit("f", changes).edit) is None
+
+
+def test_an_admin_that_replaces_its_own_leaked_keys_evicts_them():
+    s = Story(a="admin")
+    new, _ = rotation("a", Role.ADMIN)
+    s.write("a", {"member/a": replacement_value(new, Scribe.actor("a"))})
+    stolen = s.write("a", {"defaults": {}})
+    replica = s.replica()
+    assert replica.registry.by_name["a"] == new and set(replica.revoked) == {stolen.dot}
+
+
+def test_a_second_rotation_does_not_preserve_an_edit_that_has_seen_the_first():
+    """The thief's context includes the edit, but omits the rotation that the edit depends on."""
+    s = Story(e="editor")
+    stolen = s.write("e", {"defaults": {}}, s.write("e", rotation("e", Role.EDITOR)[1]))
+    second = Scribe.edit("e", rotation("e", Role.EDITOR, "thief")[1], s.clock() | {stolen.dot.actor: 1})
+    assert stolen.dot in Scribe.replica(*s.log, second).revoked
+
+
+def test_a_rotation_does_not_preserve_an_edit_from_an_eviction():
+    """The eviction's context includes the rotation, but omits the edit that the rotation depends on."""
+    s = Story(e="editor")
+    unseen = s.write("e", {"defaults": {}})
+    rotated = s.write("e", rotation("e", Role.EDITOR)[1], unseen)
+    eviction = Scribe.edit("f", {"member/e": retirement_value(Scribe.member("e"), evicted=True)}, s.clock() | {rotated.dot.actor: 1})
+    assert unseen.dot in Scribe.replica(*s.log, eviction).revoked
+
+
+@pytest.mark.parametrize(("voters", "is_proven"), [("t", True), ("", False)])
+def test_the_proof_of_a_removal_is_not_read_beyond_an_invalid_rotation(voters, is_proven):
+    s = Story(o="observer", t="observer")
+    table = s.replica().authors_copy()
+    proof = [s.write("o", rotation("o", Role.ADMIN, voters=voters, members="fot")[1]), s.end("f", "t")]
+    assert (proven_removal(table, proof, Scribe.actor("t"), Scribe.verify) is not None) == is_proven

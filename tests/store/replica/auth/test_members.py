@@ -154,3 +154,8 @@ def test_an_empty_registry() -> None:
 def test_roles(role: Role, key: str, may: bool) -> None:
     assert may_author(role, [key]) is may
     assert may_author(role, ["defaults", key]) is (may and role is not Role.OBSERVER)
+
+
+def test_a_name_without_a_valid_registration_has_no_member() -> None:
+    registers = RegisterMap({}, {"member/n1": (sibling(Dot(Scribe.actor("s1"), 1), 5, None),)})
+    assert Registry({"n1": Scribe.member("n1")}).refreshed(registers, ["n1"], {}).by_name == {}

@@ -202,3 +202,69 @@ def test_only_the_signature_of_an_admin_proves_a_removal(author, signer, is_prov
     table = s.replica().authors_copy()
     eviction = s.write(author, {"member/t": retirement_value(Scribe.member("t"), evicted=True)}, signer=signer)
     assert (proven_removal(table, [eviction], Scribe.actor("t"), Scribe.verify) is not None) == is_proven
+
+
+def test_an_edit_of_an_unknown_kind_proves_no_removal():
+    s = Story(t="editor")
+    table = s.replica().authors_copy()
+    eviction = s.write("f", {"member/t": retirement_value(Scribe.member("t"), evicted=True)}, kind="later")
+    assert proven_removal(table, [eviction], Scribe.actor("t"), Scribe.verify) is None
+
+
+def test_an_edit_that_a_proof_repeats_is_recorded_once():
+    s = Story(t="editor")
+    table = s.replica().authors_copy()
+    proven_removal(table, 3 * [s.end("f", "t")], Scribe.actor("t"), Scribe.verify)
+    assert len(table.revocations_of(Scribe.actor("t"))) == 1
+
+
+def test_a_removal_at_a_lower_feature_level_revokes_nothing_after_another_member_is_evicted():
+    s = Story(2, t="editor", e="editor")
+    raised = s.write("f", {LEVEL_KEY: level_value(3)}, s.end("f", "t"))
+    s.write("t", {LUN: GOOD}, s.end("f", "e", raised))
+    assert s.replica().registers.value(LUN) == GOOD
+
+
+def test_at_a_lower_feature_level_an_admin_that_has_left_can_still_retire_itself():
+    s = Story(2, t="admin")
+    left = s.write("t", {"member/t": member_value(Scribe.member("t", state=MemberState.LEFT))})
+    retired = s.end("t", "t", left, evict=False)
+    assert s.replica().removals == {Scribe.actor("t"): (MemberState.RETIRED, retired.dot)}
+
+
+def test_in_a_ring_of_evictions_only_that_of_the_senior_admin_is_effective():
+    s = Story(a="admin", b="admin", c="admin")
+    for author, name in ("ab", "bc", "ca"):
+        s.end(author, name)
+    assert active(Scribe.replica(*s.log)) == "acf"
+
+
+def test_the_unconfirmed_edits_follow_each_commit():
+    s = Story(t="editor")
+    forged = s.write("t", {LUN: BAD})
+    replica = s.replica()
+    assert not replica.unconfirmed
+    replica.commit(evicted := s.end("f", "t"))
+    assert replica.unconfirmed == {forged.dot: (LUN,)}
+    replica.commit(s.write("f", {LUN: GOOD}, forged, evicted))
+    assert not replica.unconfirmed
+
+
+def test_compaction_waits_until_an_eviction_is_stable():
+    s = Story(t="editor")
+    deleted = s.write("f", {LUN: None})
+    evicted = s.end("f", "t", deleted)
+    replica = s.replica()
+    assert replica.plan_compaction(s.clock(deleted)) is None
+    assert replica.plan_compaction(s.clock(evicted)) is not None
+
+
+def test_a_returning_node_does_not_rewrite_the_edits_of_a_member_whose_admission_is_revoked():
+    s = Story(t="admin")
+    common = list(s.log)
+    s.write("p", {LUN: BAD}, s.admit("t", "p"))
+    away, evicted = Scribe.replica(*s.log), s.end("f", "t")
+    others = Scribe.replica(*common, evicted, s.write("f", {"defaults": None}, evicted))
+    others.apply_compaction(others.plan_compaction(others.registers.clock))
+    merged = merge_snapshot(away, read_snapshot(make_snapshot(others), Scribe.cluster, Scribe.verify, {}))
+    assert (merged.late, merged.dropped) == ((), 2)
