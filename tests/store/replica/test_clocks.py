@@ -18,7 +18,7 @@ def test_a_dot_round_trips(actor: bytes, counter: int) -> None:
 @pytest.mark.parametrize(
     "text",
     ["", ":", "00" * 16, "00" * 16 + ":", "00" * 16 + ":0", "00" * 16 + ":-1", "00" * 15 + ":1", "00" * 16 + ":١", "zz" * 16 + ":1",
-     "00 " * 10 + "00:1", "00" * 16 + ":" + "9" * 5000],
+     "00 " * 10 + "00:1", "00" * 16 + ":" + "9" * 5000, "00 " * 16 + ":1", "00" * 16 + ":+1", "00" * 16 + ":" + "9" * 17],
 )  # fmt: skip
 def test_an_invalid_dot_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r".") as caught:

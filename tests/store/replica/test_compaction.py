@@ -395,3 +395,12 @@ def test_a_replaced_value_does_not_return_when_the_edit_that_replaced_it_is_comp
     assert replica.raw(first.dot) and not replica.raw(second.dot)
     live = live_edits_at(replica.registers.clock, ["wwid/1"], replica.checkpoint, replica._log, ())
     assert live == {"wwid/1": [resolution.edit]}
+
+
+def test_the_live_values_include_those_written_since_the_last_compaction():
+    story = Story()
+    first = story.write("f", {"wwid/1": {"x": "old"}, "wwid/2": None})
+    replica = Scribe.replica(*story.log)
+    replica.apply_compaction(replica.plan_compaction(replica.registers.clock))
+    replica.commit(later := story.write("f", {"wwid/1": {"x": "new"}}, first))
+    assert live_edits_at(replica.registers.clock, ["wwid/1"], replica.checkpoint, replica._log, ()) == {"wwid/1": [later.edit]}

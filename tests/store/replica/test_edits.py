@@ -200,3 +200,9 @@ def test_a_signature_has_sixty_four_bytes(signature: bytes) -> None:
 def test_trailing_bytes_are_refused() -> None:
     with pytest.raises(EditError):
         decode_edit(sealed().raw + b"\x00")
+
+
+def test_an_otherwise_valid_edit_above_the_size_limit_is_not_decoded() -> None:
+    body = encode_body(make(changes={"overrides": {"text": "x" * limit("edit_bytes")}}))
+    with pytest.raises(EditError, match="size limit"):
+        decode_edit(msgpack.packb([body, SIGNATURE]))

@@ -9,10 +9,10 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from store.document import Options
+from store.document import ADMIN_TASK_PREFIX, Options
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, LATE, RESOLVE, Edit
-from store.replica.registers import RegisterMap, Sibling
+from store.replica.registers import RegisterMap, Sibling, is_retirement
 
 KEYS = ("defaults", "overrides", "storage/san", "wwid/1", "wwid/2", "member/n9")
 VALUE_WINS_KEYS = {"defaults", "storage/san", "wwid/1", "wwid/2"}
@@ -303,6 +303,7 @@ def test_from_level_2_on_a_value_wins_over_a_concurrent_deletion(key: str, stays
     assert set(register_map.apply(edit(A, 2, {LEVEL: {"level": "2"}}))) == {LEVEL, *([key] if stays else [])}
     assert register_map.value(key) == (new if stays else None), "of several values the greatest"
     assert register_map.keys_changed_by_level(2) == () and register_map.conflicts == [key]
+    assert register_map.keys_changed_by_level(1) == (), "a level is never lowered"
     register_map.apply(edit(B, 2, {key: None}, {A: 1, C: 1}))
     assert register_map.value(key) is None, "who has seen all may remove it"
 
@@ -393,3 +394,8 @@ def test_the_winners_are_right_after_more_keys_have_changed_than_remain() -> Non
     register_map.drop_tombstone("wwid/1")
     register_map.apply(edit(A, 3, {"wwid/2": {"x": "2"}}))
     assert register_map.winners().document == {"wwid/2": {"x": "2"}}
+
+
+@pytest.mark.parametrize(("key", "value", "retires"), [("wwid/1", None, True), ("wwid/1", {}, False), ("storage/san", None, False)])
+def test_only_the_deletion_of_a_lun_is_a_retirement(key: str, value: Options | None, retires: bool) -> None:
+    assert is_retirement(edit(A, 1, {f"{ADMIN_TASK_PREFIX}r1": {}, key: value}), key) is retires

@@ -680,3 +680,28 @@ def test_a_compacted_log_without_the_admission_of_a_member_is_refused():
     replica.apply_compaction(replica.plan_compaction(replica.registers.clock))
     with pytest.raises(ValueError, match="added a node is missing"):
         replica.rebuild([signed for signed in replica.edits() if signed != admission], replica.checkpoint)
+
+
+def test_a_checkpoint_that_takes_a_value_from_an_edit_of_another_key_is_refused():
+    founding = Scribe.founding("n1")
+    checkpoint = Scribe.replica(founding).current_checkpoint()
+    checkpoint.siblings["defaults"] = (founding.dot,)
+    with pytest.raises(ValueError, match="current value of defaults"):
+        Scribe.replica(founding, base=checkpoint)
+
+
+def test_a_void_deletion_is_not_restored():
+    log, clock = cluster()
+    void = Scribe.edit("n2", {CLUSTER_KEY: None}, clock)
+    with pytest.raises(ValueError, match="unauthorized"):
+        Scribe.replica(*log, void).with_restored_deletions({CLUSTER_KEY: void})
+
+
+def test_a_value_or_an_uncommitted_edit_is_not_restored_as_a_deletion():
+    log, clock = cluster()
+    value = Scribe.edit("n1", {"wwid/x": {}}, clock)
+    same_dot = Scribe.edit("n1", {"wwid/x": None}, clock)
+    uncommitted = Scribe.edit("n4", {"wwid/x": None}, clock)
+    for wrong in (value, same_dot, uncommitted):
+        with pytest.raises(ValueError, match="not a known deletion"):
+            Scribe.replica(*log, value).with_restored_deletions({"wwid/x": wrong})

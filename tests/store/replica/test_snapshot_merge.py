@@ -271,6 +271,21 @@ def test_a_reused_dot_is_detected_until_it_is_compacted(case: Case) -> None:
     assert absorbed.replica.registers.in_conflict("defaults")
 
 
+def test_a_damaged_local_edit_is_neither_committed_nor_rewritten(case: Case) -> None:
+    damaged = case.write_locally({"defaults": {"x": "damaged"}})
+    absorbed = merge_snapshot(case.old, snapshot_of(case.cluster), {damaged.dot})
+    assert absorbed.late == () and values(absorbed.replica, "defaults") == [{"x": "1"}]
+
+
+def test_a_local_change_conflicts_with_two_concurrent_deletions_without_replacing_them(case: Case) -> None:
+    case.write_locally({"wwid/1": {"alias": "mine"}})
+    deletions = [Scribe.edit(author, {"wwid/1": None}, case.cluster.registers.clock) for author in ("n1", "n3")]
+    case.cluster.commit(*deletions)
+    absorbed = case.merge()
+    [late] = rewrite_late_changes(absorbed)
+    assert {s.dot for s in absorbed.replica.registers.siblings("wwid/1")} == {edit.dot for edit in (*deletions, late)}
+
+
 def test_the_old_replica_is_left_alone(case: Case) -> None:
     case.write_locally({"defaults": {"x": "mine"}})
     before, log = case.old.registers.state_hash, list(case.old.raw_edits())

@@ -11,6 +11,7 @@ from store.document import ADMIN_TASK_PREFIX, TRIAL_KEY
 from store.replica import replica as replica_module
 from store.replica.auth.members import retirement_value
 from store.replica.edits import decode_edit
+from store.replica.feature_level import TRIALS_LEVEL
 from store.replica.replica import Replica
 from store.replica.snapshot import ReplicaSnapshot
 from store.replica.snapshot_merge import merge_snapshot
@@ -135,3 +136,31 @@ def test_a_disputed_trial_counts_a_key_as_reverted_only_if_the_abort_has_written
     story.write("b", {TRIAL_KEY: {"continued": "t1"}}, started)
     (trial,) = Scribe.replica(*story.log).hold.trials
     assert (trial.disputed, trial.reverted) == (True, reverted)
+
+
+def test_below_its_feature_level_a_trial_holds_no_node():
+    story = Story(TRIALS_LEVEL - 1, a="editor")
+    start(story)
+    hold = Scribe.replica(*story.log).hold
+    assert hold is None and apply_target(hold, "f", {}) is Target.CURRENT
+
+
+@pytest.mark.parametrize(("revoked", "held"), [(False, None), (True, BEFORE)])
+def test_a_retirement_reaches_held_nodes_unless_it_is_revoked(story, revoked, held):
+    story.start = story.admit("f", "c")
+    retirement = story.write("c", {LUN: None, f"{ADMIN_TASK_PREFIX}r1": {}}, start(story))
+    story.end("f", "c", evict=revoked)
+    hold = Scribe.replica(*story.log).hold
+    assert (hold.withholds(retirement.dot), hold.value_before(LUN)) == (revoked, held)
+
+
+def test_a_hold_that_begins_below_the_stable_clock_is_not_extended_by_replaying_the_log(story, monkeypatch):
+    story.start = story.write("f", {LUN: None})
+    first, second = start(story), start(story, "b", OTHER, "t2")
+    older = Scribe.replica(*story.log)
+    with monkeypatch.context() as patch:
+        patch.setattr(replica_module, "TRIAL_KEY", "unknown")
+        older.apply_compaction(older.plan_compaction(older.registers.clock))
+    older.commit(story.write("a", {TRIAL_KEY: {"aborted": "t1 t2"}}, first, second))
+    older.commit(story.write("b", {TRIAL_KEY: {"continued": "t2"}}, first, second))
+    assert (older.hold.starts, older.hold.sections) == ({second.dot}, None)
