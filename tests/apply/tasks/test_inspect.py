@@ -1,7 +1,9 @@
 """The inspection of a LUN, on a directory that has the layout of a real host, with recorded answers in place of its programs."""
 
+import asyncio
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -9,6 +11,8 @@ from msgspec.structs import replace
 from apply.cells.tasks import Activation, DiskUsers, LunInspection
 from apply.host.run_command import ProgramOutput
 from apply.host.scsi.devices import Answer, Identity
+from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
+from apply.syntax.reader import read_conf
 from apply.tasks import inspect
 from apply.tasks.task import Operation
 from store.errors import UnavailableError
@@ -241,3 +245,70 @@ async def test_an_unreadable_file_of_another_program_forbids_only_a_plain_retire
     host.write("etc/mdadm.conf/directory", "")
     inspection = await host.inspect()
     assert (codes(inspection), codes(inspection, Operation.RETIRE_DEAD)) == (["retire-unknown"], ["retire-not-dead"])
+
+
+def show_map(host: InspectedHost, monkeypatch: pytest.MonkeyPatch, state: str, *devices: str) -> None:
+    """Let multipathd report the map in this state, with these working paths."""
+    group = PathGroup(paths=tuple(DaemonPath(device, dm_st="active", chk_st="ready") for device in devices))
+
+    async def read():
+        return DaemonSnapshot(1, read_conf(""), Topology((Map(WWID, "old", "dm-0", dm_st=state, path_groups=(group,)),)), {})
+
+    monkeypatch.setattr(host, "read", read)
+
+
+async def test_a_path_that_is_no_scsi_device_makes_the_inspection_incomplete(host: InspectedHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    show_map(host, monkeypatch, "active", "sda", "sdb", "dasda")
+    inspection = await host.inspect()
+    assert not inspection.complete and "dasda" in inspection.unknown[0]
+
+
+async def test_a_blocked_path_makes_the_inspection_incomplete(host: InspectedHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    running, other = await host.disks()
+
+    async def disks():
+        return [running, other._replace(state="blocked")]
+
+    monkeypatch.setattr(host, "disks", disks)
+    inspection = await host.inspect()
+    assert not inspection.complete and "blocked sdb" in inspection.unknown[0]
+
+
+async def test_a_suspended_map_is_not_read(host: InspectedHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    show_map(host, monkeypatch, "suspend", "sda", "sdb")
+    assert codes(await host.inspect()) == ["retire-unknown"]
+    assert {call[0] for call in host.calls} == {"dmsetup"}
+
+
+async def test_an_unnamed_opener_gets_time_to_close_the_map(host: InspectedHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def close_meanwhile(seconds):
+        host.open_counts = lambda: {"dm-0": 1}
+
+    monkeypatch.setattr(inspect, "asyncio", SimpleNamespace(sleep=close_meanwhile, timeout=asyncio.timeout))
+    host.open_counts = lambda: {"dm-0": 2}
+    assert codes(await host.inspect()) == []
+
+
+async def test_a_failed_dmsetup_does_not_mean_that_the_map_is_closed(tmp_path: Path) -> None:
+    class WithFailingDmsetup(InspectedHost):
+        async def run(self, *argv, seconds):
+            return ProgramOutput(1, "", "Command failed") if argv[0] == "dmsetup" else await super().run(*argv, seconds=seconds)
+
+    inspection = await WithFailingDmsetup(tmp_path).inspect()
+    assert not inspection.complete and codes(inspection) == ["retire-unknown"]
+
+
+async def test_lvm_is_not_asked_about_a_lun_without_a_physical_volume(host: InspectedHost) -> None:
+    host.signatures = [{"type": "ext4"}]
+    assert (await host.inspect()).lvm_known
+    assert "lvm" not in {call[0] for call in host.calls}
+
+
+async def test_without_lvm_a_physical_volume_is_listed_as_content(host: InspectedHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def has(name):
+        return name != "lvm"
+
+    monkeypatch.setattr(host, "has", has)
+    host.inactive_volume()
+    assert (await host.inspect()).inactive_volumes == ("-dos/0", "-LVM2_member/1")
+    assert "lvm" not in {call[0] for call in host.calls}
