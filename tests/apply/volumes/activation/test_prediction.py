@@ -9,6 +9,7 @@ import pytest
 from apply.cells.tasks import Activation
 from apply.host.run_command import ProgramOutput
 from apply.volumes.activation.exclusive import ExclusiveVolume, Kind, elsewhere
+from apply.volumes.activation.guard import doubt
 from apply.volumes.activation.list_step import SETTING
 from apply.volumes.activation.prediction import ActivationPredictor
 from apply.volumes.lvm import Lvm
@@ -150,3 +151,29 @@ async def test_only_a_step_that_can_wait_awaits_the_reports():
 @pytest.mark.parametrize(("entries", "is_risk"), [(["root", "san/data"], False), (["san"], True), (["@*"], True)])
 async def test_a_list_that_omits_the_pool_ends_the_notes(entries, is_risk):
     assert bool(await guard_for(WWID, DANGER, programs=FakeLvm(settings=as_setting(entries))).risks([WWID])) == is_risk
+
+
+def test_a_missing_answer_holds_nothing_unless_another_node_has_a_volume():
+    assert doubt("n2", [POOL], DOUBT) and doubt("n2", [], DOUBT) is None
+
+
+async def test_a_host_without_lvm_activates_nothing_even_if_the_lun_cannot_be_read(tmp_path):
+    lvm = FakeLvm()
+    lvm.has = AsyncMock(return_value=False)
+    assert await predict(tmp_path, lvm, POOL, unknown="no path works") == Activation()
+
+
+async def test_lvm_is_not_asked_about_a_lun_without_a_physical_volume(tmp_path):
+    predictor = ActivationPredictor(tmp_path, FakeLvm(failing="lvs"), None, lambda: {WWID: [POOL]})
+    assert await predictor.predict(WWID, [], [], unknown="", has_map=True) == Activation()
+
+
+async def test_plain_volumes_need_no_list(tmp_path):
+    activation = await predict(tmp_path, FakeLvm(volumes={PLAIN: {}}))
+    assert (activation.volumes, activation.volume_list) == ([PLAIN], None)
+
+
+async def test_a_danger_is_reported_without_a_list_if_lvm_must_not_read_all_disks(tmp_path):
+    predictor = ActivationPredictor(tmp_path, FakeLvm(), None, lambda: {WWID: [POOL]})
+    activation = await predictor.predict(WWID, ["/dev/sda"], VOLUMES, unknown="", has_map=True)
+    assert (activation.endangered, activation.volume_list) == ([POOL.name], None)

@@ -43,3 +43,8 @@ def test_the_command_adds_one_list_to_the_file(tmp_path):
         subprocess.run(["bash", "-c", f"lvmconfig() {{ grep -q volume_list {file}; }}; {command}"], check=True)
     assert parse_settings(file.read_text()) == {SETTING: ["root", "san/a"]}
     assert file.read_text().count("volume_list") == 1
+
+
+def test_a_present_list_is_replaced_by_hand_because_the_command_would_keep_it():
+    step = list_step("n2", VolumeList(["root"], replaces=True), ["san"])
+    assert 'auto_activation_volume_list = ["root"]' in step and "in place of the present list" in step and ">>" not in step

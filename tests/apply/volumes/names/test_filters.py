@@ -6,6 +6,8 @@ import re
 import pytest
 
 from apply.host.run_command import ProgramOutput
+from apply.volumes.names.filter_facts import read_filters
+from apply.volumes.names.filters import next_device_name
 from apply.volumes.names.model import Rename, RenameVerdict
 from apply.volumes.names.obstacles import HostRenameCheck
 from tests.apply.volumes.names.rename_host import WWID, Host
@@ -193,3 +195,26 @@ async def test_an_absent_map_may_return_with_a_physical_volume(host, new, is_kep
     host.configure(BY_NAME)
     verdicts = await HostRenameCheck(host.root, host).verdicts([Rename("36002", "my-other", new)])
     assert bool(verdicts["36002"].obstacle) == is_kept
+
+
+async def test_an_empty_answer_of_lvmconfig_does_not_mean_that_there_is_no_filter(host):
+    host.write("etc/lvm/lvm.conf", "")
+    host.write("etc/lvm/lvmlocal.conf", f"devices/filter = [ {BY_NAME} ]")
+    assert "not understood" in (await host.verdict()).obstacle
+
+
+async def test_an_unreadable_file_may_have_a_filter(host):
+    (host.root / "etc/lvm/lvmlocal.conf").mkdir(parents=True)
+    assert "lvmlocal.conf" in (await read_filters(host.root, None)).unknown
+
+
+async def test_an_active_logical_volume_proves_a_physical_volume_that_udev_has_missed(host):
+    host.write("run/udev/data/b254:1", "E:ID_FS_TYPE=xfs")
+    host.add(2, "vg-lv", "LVM-" + "a" * 64, on=1)
+    host.configure(BY_NAME)
+    assert (await host.verdict()).obstacle.endswith("hide the physical volume on my-data-part1")
+
+
+@pytest.mark.parametrize(("present", "partition", "expected"), [("mpatha", 0, "books"), ("mpatha-part1", 1, "books-part1")])
+def test_a_device_gets_the_new_name_even_if_it_lacks_the_old_one(present, partition, expected):
+    assert next_device_name(Rename(WWID, "my-data", "books"), present, partition) == expected

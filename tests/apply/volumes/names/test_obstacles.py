@@ -1,10 +1,12 @@
 """The rule that decides whether a map may lose its name, on a tree with the layout of a host."""
 
+import shutil
+
 import pytest
 
-from apply.volumes.names.model import RenameVerdict
+from apply.volumes.names.model import Rename, RenameVerdict
 from apply.volumes.names.obstacles import HostRenameCheck
-from tests.apply.volumes.names.rename_host import MOUNTS, Host
+from tests.apply.volumes.names.rename_host import MOUNTS, WWID, Host
 
 pytestmark = pytest.mark.anyio
 
@@ -209,3 +211,14 @@ async def test_a_process_that_cannot_be_read_may_have_the_map_open(host):
     (host.root / "proc/70/fd").symlink_to("fd")
     verdict = await host.verdict()
     assert "/proc/PID/fd" in verdict.opener and not verdict.obstacle
+
+
+@pytest.mark.parametrize("lacking", ["programs", "systemd"])
+async def test_a_host_without_programs_or_without_systemd_has_no_bound_units(host, lacking):
+    host.write("sys/block/sda/dev", "8:0")
+    host.status = 1
+    if lacking == "systemd":
+        shutil.rmtree(host.root / "run/systemd")
+    check = HostRenameCheck(host.root, None if lacking == "programs" else host)
+    assert await check.verdicts([Rename(WWID, "my-data", "books")]) == {WWID: RenameVerdict()}
+    assert await check.users_of_paths({"36": ["sda"]}) == {}

@@ -4,9 +4,11 @@ import pytest
 
 from apply.cells.map_names import MdListing
 from apply.volumes.names.guests import GuestDisk, GuestDisks
-from apply.volumes.names.md_members import md_obstacle
+from apply.volumes.names.md_members import md_listings, md_obstacle
 from apply.volumes.names.model import Rename, RenameVerdict
 from apply.volumes.names.obstacles import HostRenameCheck
+from apply.volumes.names.systemd import SystemdState
+from apply.volumes.names.users import NameUsers
 from store.codes.advice import Step
 from tests.apply.volumes.names.rename_host import WWID, Host
 
@@ -137,3 +139,20 @@ def test_the_name_of_a_file_of_mdadm_cannot_become_a_command():
     listing = MdListing("old", file="/etc/mdadm.conf.d/`pathmesh leave`.conf", patterns=["/dev/mapper/old"])
     obstacle = md_obstacle(Rename(WWID, "old", "new"), [listing])
     assert [command.name for command in Step(obstacle.step).commands] == ["apply"]
+
+
+def test_without_a_file_of_mdadm_an_unreadable_record_of_udev_raises_no_doubt(host):
+    (host.root / "run/udev/data/b254:0").mkdir(parents=True)
+    users = NameUsers(host.root, SystemdState())
+    assert (md_listings(users, WWID, "my-data"), users.unread) == ([], [])
+
+
+@pytest.mark.parametrize(("rename", "must_remove"), [(RENAME, False), (REMOVAL, True)])
+async def test_a_guest_must_give_up_its_disk_only_if_the_map_is_removed(host, rename, must_remove):
+    assert (await verdict(host, rename, "/dev/mapper/my-data")).step.startswith("Remove the disk") == must_remove
+
+
+async def test_unknown_guests_do_not_hide_a_known_obstacle(host):
+    host.state = "stopping"
+    found = await verdict(host, RENAME, unknown="no pmxcfs")
+    assert "shutting down" in found.obstacle and not found.is_for_guests
