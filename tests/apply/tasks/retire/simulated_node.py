@@ -30,7 +30,7 @@ class Node(SimulatedHost):
     """A host with the LUN `old` on sda and sdb, and a bystander on sdc and sdd.
 
     `changes` lists the commands that changed the host. `after` has a function to run once after a command that starts with the key.
-    The devices in `reused` answer as another disk, and those in `holders` have further holders.
+    The devices in `reused` answer as another disk, those in `anonymous` without a WWID, and those in `holders` have further holders.
     """
 
     def __init__(self, root: Path) -> None:
@@ -47,6 +47,7 @@ class Node(SimulatedHost):
         self.before_lock: Hook | None = None
         self.undeletable: set[str] = set()
         self.reused: set[str] = set()
+        self.anonymous: set[str] = set()
         self.holders: dict[str, tuple[str, ...]] = {}
         self.identified: list[str] = []
         self.booting = False
@@ -165,8 +166,10 @@ class _Devices(SimulatedScsiDevices):
 
     async def identify(self, devices: Sequence[ScsiDevice]) -> Sequence[Identity]:
         self._node.identified += [device.name for device in devices]
-        successor, answers = Identity(Answer.IDENTIFIED, frozenset({SUCCESSOR})), await super().identify(devices)
-        return [successor if device.name in self._node.reused else answer for device, answer in zip(devices, answers, strict=True)]
+        overrides = dict.fromkeys(self._node.reused, Identity(Answer.IDENTIFIED, frozenset({SUCCESSOR})))
+        overrides |= dict.fromkeys(self._node.anonymous, Identity(Answer.IDENTIFIED, frozenset()))
+        answers = await super().identify(devices)
+        return [overrides.get(device.name, answer) for device, answer in zip(devices, answers, strict=True)]
 
     async def take_offline(self, devices: Sequence[ScsiDevice]) -> None:
         self._node.note_change(f"offline {' '.join(device.name for device in devices)}")

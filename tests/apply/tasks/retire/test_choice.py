@@ -162,3 +162,21 @@ def test_the_first_format_of_the_record_is_read() -> None:
     assert decode_record(data) == RetireRecord(True, "5f0c2a91", paths, paths[1:], True, True, True)
     data = (Path(__file__).parents[3] / "data/golden/retirement-1/offline.json").read_bytes()
     assert decode_record(data).offline == paths[:1]
+
+
+@pytest.mark.parametrize("answer", [Answer.SILENT, Answer.UNMAPPED])
+def test_a_device_that_the_kernel_lists_as_another_disk_is_left_alone(answer: Answer) -> None:
+    now = disk("sda", "1:0:0:1", "A", SECOND)
+    assert choose(disk("sda", "1:0:0:1", "A", WWID), now, Identity(answer)) == Choice([], [now], [])
+
+
+def test_a_device_that_answers_as_the_lun_but_is_listed_as_another_disk_is_an_obstacle() -> None:
+    choice = choose(disk("sda", "1:0:0:1", "A", WWID), disk("sda", "1:0:0:1", "A", SECOND), Identity(Answer.IDENTIFIED, frozenset({WWID})))
+    assert choice.obstacles and not choice.delete
+
+
+def test_the_devices_of_an_earlier_boot_are_forgotten() -> None:
+    before = (RecordedPath("1:0:0:1", "A", 1),)
+    record = RetireRecord(started=True, boot_id="earlier", paths=before, reused=before, offline=before)
+    now = disk("sda", "2:0:0:1", "A", WWID)
+    assert record.with_paths("now", [now], has_map=False) == RetireRecord(started=True, boot_id="now", paths=(RecordedPath.of(now),))

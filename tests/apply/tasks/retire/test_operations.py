@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from apply.cells.tasks import StepState
 from apply.files.ownership_file import OwnershipFile, OwnershipRecord
+from apply.host.udev import NoUdev
 from apply.multipathd.client import NotInstalled
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.tasks.context import Outcome, TaskWithdrawn
@@ -251,7 +252,8 @@ async def test_a_lun_that_returns_gets_its_paths_and_its_queueing_back(node: Nod
     await node.client.ask("scsi scan")
     outcome = await node.run(DEAD)
     assert result(outcome) == (StepState.FAILED, "retire-not-dead")
-    assert "I/O may have failed" in outcome.progress.notes[-1]
+    assert "`pathmesh lun rescan`" in outcome.progress.notes[0] and "I/O may have failed" in outcome.progress.notes[-1]
+    assert node.changes[-1] == 'restorequeueing map "old"'
     groups = json.loads(await node.client.ask("show map old json"))["map"]["path_groups"]
     assert sorted(path["dev"] for group in groups for path in group["paths"]) == ["sda", "sdb"]
     assert (await node.queueing(), await node.state()) == ("on", UNTOUCHED)
@@ -316,7 +318,7 @@ async def test_no_device_is_deleted_if_the_lun_returns_during_the_wait_for_the_l
     await node.client.ask("disablequeueing map old")
     node.change(unmapped=True, open=True)
     node.before_lock = changing(node, unmapped=False)
-    assert ((await node.run(DEAD)).state, node.changes) == (StepState.WAITING, [])
+    assert (result(await node.run(DEAD)), node.changes) == ((StepState.WAITING, "retire-unknown"), [])
 
 
 async def test_a_stale_device_that_stays_in_the_table_is_reported(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -365,7 +367,9 @@ async def test_a_node_waits_while_an_unknown_program_brings_the_devices_back(nod
 
 async def test_the_devices_on_a_rescanned_target_are_deleted_only_after_the_unmapping(node: Node) -> None:
     rescan_like_proxmox(node)
-    assert (result(await node.run()), node.changes) == ((StepState.DONE, "retire-devices-kept"), ['del map "old"'])
+    outcome = await node.run()
+    assert (result(outcome), node.changes) == ((StepState.DONE, "retire-devices-kept"), ['del map "old"'])
+    assert f"`pathmesh lun retire {WWID}` once more" in outcome.progress.notes[0]
     node.data = b""
     node.change(unmapped=True)
     assert (result(await node.run()), await node.state()) == ((StepState.DONE, ""), RETIRED)
@@ -447,3 +451,73 @@ async def test_a_node_without_multipath_tools_finishes_unless_the_kernel_has_a_m
     await node.client.ask("del map old")
     assert (await node.run(operation)).state is StepState.DONE
     assert await node.disks() == (["sdc", "sdd"] if operation.retires else ALL_DISKS)
+
+
+async def test_udev_finishes_its_probes_before_the_map_is_removed(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def settle(udev: NoUdev) -> None:
+        node.changes.append("settle")
+
+    monkeypatch.setattr(NoUdev, "settle", settle)
+    await node.run()
+    assert node.changes[:2] == ["settle", 'del map "old"']
+
+
+async def test_a_map_that_stays_gets_no_entry_that_it_never_had(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def refuse_removal(command: str) -> str:
+        return "fail\n" if command.startswith("del map") else await node.client.ask(command)
+
+    node.paths.wwids.write_text(f"/{BYSTANDER}/\n")
+    monkeypatch.setattr(node, "ask", refuse_removal)
+    assert (result(await node.run()), node.active) == ((StepState.WAITING, "retire-map-remains"), [BYSTANDER])
+
+
+async def test_a_removed_map_does_not_get_its_entry_back(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    kill_at(monkeypatch, "task.retire.map_removed")
+    with pytest.raises(Killed):
+        await node.run()
+    node.before_lock = changing(node, direct="sdb", open=True)
+    assert (result(await node.run()), await node.state()) == ((StepState.FAILED, "retire-in-use"), ONLY_DEVICES)
+
+
+@pytest.mark.parametrize("operation", [Operation.RETIRE, DEAD])
+async def test_paths_that_go_silent_after_the_removal_of_the_map_are_deleted(
+    node: Node, monkeypatch: pytest.MonkeyPatch, operation: Operation
+) -> None:
+    await node.client.ask("disablequeueing map old")
+    node.change(unmapped=operation is DEAD)
+    kill_at(monkeypatch, "task.retire.map_removed")
+    with pytest.raises(Killed):
+        await node.run(operation)
+    node.change(sda="offline", sdb="offline")
+    assert ((await node.run(operation)).state, await node.state()) == (StepState.DONE, RETIRED)
+
+
+async def test_no_device_is_deleted_while_the_map_still_queues(node: Node) -> None:
+    node.change(unmapped=True, open=True)
+    node.after["disablequeueing"] = lambda: node.client.ask("restorequeueing map old")
+    assert result(await node.run(DEAD)) == (StepState.WAITING, "retire-map-remains")
+    assert (node.changes, await node.state()) == (['disablequeueing map "old"'], UNTOUCHED)
+
+
+async def test_a_held_path_to_another_disk_is_failed_although_nothing_can_be_deleted(node: Node) -> None:
+    node.change(sda="offline", open=True)
+    node.reused = {"sdb"}
+    node.holders = {"sdb": ("LVM-new",)}
+    assert result(await node.run(DEAD, lose_queued_writes=True)) == (StepState.WAITING, "retire-device-reused")
+    assert node.changes == ['disablequeueing map "old"', "fail path sdb"]
+
+
+@pytest.mark.parametrize(
+    ("fault", "code"), [({"anonymous": {"sdb"}}, "retire-unknown"), ({"holders": {"sdb": ("LVM-new",)}}, "retire-in-use")]
+)
+async def test_monitor_mode_shows_no_removal_if_a_device_must_not_be_deleted(node: Node, fault: dict[str, Any], code: str) -> None:
+    vars(node).update(fault)
+    outcome = await node.run(read_only=True)
+    assert (result(outcome), list(outcome.progress.commands)) == ((StepState.FAILED, code), [])
+    assert "must not be deleted: sdb" in outcome.progress.message
+
+
+async def test_monitor_mode_ends_the_queueing_of_a_dead_lun_before_its_removal(node: Node) -> None:
+    node.change(unmapped=True)
+    progress = (await node.run(DEAD, read_only=True)).progress
+    assert (progress.commands[:2], progress.commands_lose_data) == (["multipathd disablequeueing map old", f"multipath -w {WWID}"], True)

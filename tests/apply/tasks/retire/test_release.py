@@ -46,10 +46,11 @@ def commands(host: LunHost) -> list[str]:
         (disk("hda", "/a.iso", "ide", device="cdrom") + disk("vda", DEAD) + disk("vdb", GOOD), "destroy db_1"),
         (disk("vda", GOOD) + disk("vdb", DEAD) + disk("sda", DEAD, "sata"), "shutdown db_1"),
         (disk("sda", DEAD, "scsi", device="cdrom") + disk("vda", GOOD), "shutdown db_1"),
+        (disk("vda", GOOD) + f"<disk><source dev='{DEAD}'/></disk>", "shutdown db_1"),
         (disk("vda", GOOD), "shutdown db_1"),
         ("<damaged", "shutdown db_1"),
     ],
-    ids=["data", "boot order", "backing image", "boot disk", "no hot plug", "cdrom", "not listed", "unreadable"],
+    ids=["data", "boot order", "backing image", "boot disk", "no hot plug", "cdrom", "no target", "not listed", "unreadable"],
 )
 def test_a_libvirt_guest_gets_the_mildest_command_that_works(host: LunHost, disks: str, expected: str) -> None:
     start_domain(host, disks, "dm-0")
@@ -109,3 +110,9 @@ def test_guests_that_only_seem_to_be_on_the_dead_file_system_are_left_alone(host
     host.write("proc/7/mountinfo", MOUNTS)
     host.process(8, "nginx", "/srv/index.html", cgroup="0::/lxc/200/ns")
     assert commands(host) == KILL_AND_UMOUNT
+
+
+@pytest.mark.parametrize(("use", "expected"), [("swap", f"swapoff {DEAD}"), ("loop", "losetup --detach /dev/loop0")])
+def test_a_use_by_the_kernel_is_ended_with_its_own_command(host: LunHost, use: str, expected: str) -> None:
+    host.use(use, "dm-0")
+    assert commands(host) == [expected]

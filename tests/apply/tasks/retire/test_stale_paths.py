@@ -9,13 +9,16 @@ import pytest
 
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
+from apply.host.scsi.devices import Answer, Identity
 from apply.host.scsi.kernel import KernelScsiDevices
 from apply.multipathd.control import DaemonControl
 from apply.reconcile.reconciler import Reconciler
+from apply.tasks.inspection.paths import PathVerdict
 from apply.tasks.inspection.stack import StackUsageCheck
-from apply.tasks.retire.stale_paths import stale_path_errors
+from apply.tasks.retire.stale_paths import deletable_devices, stale_path_errors
 from apply.tasks.task import Operation
 from scripts.memory_records import MemoryRecords
+from store.codes.storages import STORAGE_TOOLS_OFF
 from store.errors import UnavailableError
 from tests.apply.reconcile.maps.foreign_map_host import TIMING, desired
 from tests.apply.tasks.retire.simulated_node import BYSTANDER, SUCCESSOR, WWID, Node
@@ -140,3 +143,35 @@ async def test_a_scan_is_refused_while_a_map_leads_to_another_disk(node, read_on
 async def test_a_free_lun_number_does_not_prevent_the_scan_for_the_new_one(node):
     node.change(unmapped=True)
     assert (await node.run(Operation.RESCAN)).state == "done"
+
+
+async def test_a_daemon_without_disks_to_ask_delays_nothing(node, monkeypatch):
+    async def refuse():
+        raise UnavailableError("the storage tools are off", code=STORAGE_TOOLS_OFF)
+
+    monkeypatch.setattr(node.access.devices, "disks", refuse)
+    assert await stale_path_errors(node.access, StackUsageCheck(node.tree), [WWID], ()) == {}
+
+
+async def test_a_stale_device_of_another_lun_is_not_deleted(node):
+    answers = [(device, PathVerdict.UNMAPPED) for device in await node.access.devices.disks()]
+    deletable, kept = await deletable_devices(node.access, WWID, answers)
+    assert ([device.name for device in deletable], kept) == (["sda", "sdb"], {})
+
+
+async def test_a_lun_that_answers_on_a_failed_path_is_not_offered_for_retirement(node, monkeypatch):
+    async def identify(devices):
+        return [Identity(Answer.IDENTIFIED, frozenset({WWID if device.name == "sda" else SUCCESSOR})) for device in devices]
+
+    monkeypatch.setattr(node.access.devices, "identify", identify)
+    for name in ("sda", "sdb"):
+        await node.client.ask(f"fail path {name}")
+    [error] = (await stale_path_errors(node.access, StackUsageCheck(node.tree), [WWID], ())).values()
+    assert "sdb/device/delete" in error.hint and "--dead" not in error.hint
+
+
+async def test_no_deletion_is_shown_while_a_stale_device_is_in_use(node):
+    node.reused = {"sda", "sdb"}
+    node.holders = {"sdb": ("LVM-new",)}
+    hint = (await node.run(Operation.RESCAN)).progress.hint
+    assert "sdb is held by LVM-new" in hint and "`" not in hint
