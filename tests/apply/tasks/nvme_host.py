@@ -36,6 +36,7 @@ class FakeControllers(NvmeControllers):
         """The WWIDs that a controller reports instead of the namespaces' own."""
         self.silent = set()
         self.scanned = []
+        self.ignores_scans = False
         self.shrunk = False
         self.write()
 
@@ -79,9 +80,14 @@ class FakeControllers(NvmeControllers):
                     link.symlink_to(target)
             (self._root / "dev" / head.name).touch()
 
+    def set_wwid(self, nsid, text):
+        """Change the WWID that the kernel has for a namespace, until the next `write`."""
+        (self._root / f"sys/block/nvme0n{nsid}/wwid").write_text(f"{text}\n")
+
     def _request_scan(self, controller):
         self.scanned.append(controller)
-        self.scan(controller)
+        if not self.ignores_scans:
+            self.scan(controller)
 
     def _answer(self, root, controller, nsids):
         if controller in self.silent:

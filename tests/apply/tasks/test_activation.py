@@ -126,3 +126,20 @@ async def test_no_command_changes_a_group_inside_a_guests_disk(host, stack, answ
     host.after["resize"] = lambda: stack("inside-root", "dm-0")
     [note] = (await host.run(Operation.RESIZE, wwid=WWID)).progress.notes
     assert ("global_filter" in note, "vgchange" in note) == (advises_filter, prints_command)
+
+
+async def test_a_host_without_lvm_does_not_wait_for_udev(host, monkeypatch):
+    async def is_missing(name):
+        return False
+
+    monkeypatch.setattr(activation, "ACTIVATION_SECONDS", 0)
+    (host.root / "run/udev/queue").mkdir(parents=True)
+    host.lvm.has = is_missing
+    assert not (await host.run(Operation.RESIZE, wwid=WWID)).progress.notes
+
+
+async def test_the_groups_beyond_the_limit_share_one_note(host, stack, monkeypatch):
+    monkeypatch.setattr(activation, "MAX_NAMED_GROUPS", 1)
+    host.after["resize"] = lambda: [stack(name, "dm-0") for name in ("first-a", "second-a")]
+    first, rest = (await host.run(Operation.RESIZE, wwid=WWID)).progress.notes
+    assert "first/a" in first and rest.endswith("active in second")

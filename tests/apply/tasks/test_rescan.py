@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from apply.cells.tasks import FoundLun, StepState
+from apply.host.scsi.scan_scope import ScanScope
 from apply.tasks.rescan import MAX_FOUND_LUNS, MAX_NOTES
 from apply.tasks.task import Operation
 from store.codes.resize import SCSI_FAILED
@@ -126,3 +127,10 @@ async def test_monitor_mode_does_not_take_returning_paths_for_a_scan(before, arr
             host.table |= {wwid + port: FakeDisk(wwid + port, wwid, MIB, wwid, MIB, address=f"{port}:0:0:1") for port in ports}
         outcome = await host.run(Operation.RESCAN)
     assert outcome.state == state
+
+
+async def test_monitor_mode_does_not_wait_for_a_scan_if_every_session_is_excluded(host, monkeypatch):
+    monkeypatch.setattr("apply.tasks.rescan.scan_scope", lambda root: ScanScope([], ["iSCSI session2 was not scanned"]))
+    host.read_only = True
+    state, progress = await host.run(Operation.RESCAN)
+    assert (state, progress.code, list(progress.commands)) == (StepState.DONE, "scan-incomplete", [])

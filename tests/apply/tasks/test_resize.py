@@ -366,3 +366,10 @@ def test_no_sequence_of_sizes_shrinks_a_map(passes, cached_sizes):
         assert ((await resize(host)).state, host.maps[WWID].size) == (StepState.DONE, 2 * NEW)
 
     asyncio.run(run())
+
+
+async def test_a_lun_that_grows_again_during_the_resize_needs_another_pass(host):
+    host.after["resize"] = lambda: host.set_array_size(WWID, 2 * NEW)
+    state, progress = await resize(host)
+    assert (state, progress.code, progress.size_bytes) == (StepState.WAITING, "resize-sizes-differ", None)
+    assert ((await resize(host)).state, host.maps[WWID].size) == (StepState.DONE, 2 * NEW)

@@ -121,3 +121,34 @@ async def test_a_node_without_the_namespace_is_done_but_one_without_native_multi
     (tmp_path / "sys/module/nvme_core/parameters").mkdir(parents=True)
     (tmp_path / "sys/module/nvme_core/parameters/multipath").write_text("N\n")
     assert (await resize(host, "")).state is StepState.FAILED
+
+
+async def test_a_namespace_with_two_devices_is_not_resized(tmp_path):
+    host, nvme = nvme_host(tmp_path)
+    nvme.grow()
+    nvme.set_wwid(2, wwid(1))
+    state, progress = await resize(host)
+    assert (state, progress.code, nvme.scanned) == (StepState.FAILED, "nvme-failed", [])
+
+
+async def test_the_node_that_should_run_pvresize_fails_without_the_namespace(tmp_path):
+    host, _ = nvme_host(tmp_path, namespaces=0)
+    state, progress = await resize(host)
+    assert (state, progress.code) == (StepState.FAILED, "pvresize-failed")
+
+
+@pytest.mark.parametrize(("pvresize_node", "resized"), [("", []), ("n2", []), ("n1", ["/dev/nvme0n1"])])
+async def test_only_the_chosen_node_grows_a_volume_in_a_group_of_two_namespaces(tmp_path, pvresize_node, resized):
+    host, nvme = nvme_host(tmp_path)
+    host.lvm.nsids = (1, 2)
+    nvme.grow()
+    assert ((await resize(host, pvresize_node)).state, host.lvm.resized) == (StepState.DONE, resized)
+
+
+async def test_a_rescan_without_effect_is_noticed(tmp_path, monkeypatch):
+    monkeypatch.setattr("apply.host.nvme_controllers.SCAN_SECONDS", 0)
+    host, nvme = nvme_host(tmp_path)
+    nvme.ignores_scans = True
+    nvme.grow()
+    state, progress = await resize(host, "n2")
+    assert (state, progress.code, progress.size_bytes) == (StepState.WAITING, "resize-sizes-differ", None)

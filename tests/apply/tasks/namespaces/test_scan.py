@@ -82,3 +82,13 @@ async def test_monitor_mode_shows_the_commands_of_the_live_controllers(tmp_path,
     expected = {f"nvme ns-rescan /dev/nvme{number}" for number in range(controllers)} | ({SCAN_COMMAND} if has_scsi_host else set())
     assert set("; ".join(progress.commands).split("; ")) == expected and len(progress.commands) <= 4
     assert state is (StepState.MANUAL if has_scsi_host else StepState.DONE)
+
+
+@pytest.mark.parametrize(("has_grown", "code"), [(False, ""), (True, "scan-incomplete")])
+async def test_a_scan_is_incomplete_until_the_paths_have_the_arrays_sizes(tmp_path, monkeypatch, has_grown, code):
+    monkeypatch.setattr("apply.host.nvme_controllers.SCAN_SECONDS", 0.001)
+    monkeypatch.setattr("apply.host.nvme_controllers._CHECK_SECONDS", 0.001)
+    host, nvme = nvme_host(tmp_path)
+    nvme.ignores_scans = True
+    nvme.grow(size=NEW if has_grown else OLD)
+    assert (await host.run(Operation.RESCAN, namespaces=True)).progress.code == code
