@@ -98,6 +98,8 @@ def test_a_task_needs_the_right_role_and_is_never_sent_before_its_commit(task: T
         *(("", {"nodes": text}, "`nodes`") for text in ("", "n1,n1", "n1,", "n 1")),
         ("", {"ignored-nodes": "n9"}, "does not take part"),
         ("", {"name": "a\x1b[2J"}, "`name`"),
+        ("", {"name": "a" * 129}, "`name`"),
+        ("", {"nodes": ",".join(f"n{number}" for number in range(limit("members") + 1))}, "`nodes`"),
         ("", {"confirmed-volumes": "no-group"}, "`confirmed-volumes`"),
         ("", {"cancelled": "no"}, "`cancelled`"),
         ("", {"created-by": "n2"}, "only a cancelled task"),
@@ -141,3 +143,14 @@ def test_a_lun_counts_as_added_again_after_any_later_edit_of_it() -> None:
 def test_the_golden_records_of_operations_are_read() -> None:
     for name, record in OPERATION_RECORDS.items():
         assert msgspec.json.decode((GOLDEN.parent / "journal-1" / name).read_bytes(), type=type(record)) == record
+
+
+def test_a_task_without_nodes_is_rejected() -> None:
+    with pytest.raises(InvalidTask, match="names no node"):
+        creation_changes(replace(RETIRE, nodes=()))
+
+
+def test_the_lun_of_a_cancelled_retirement_counts_as_added_again_only_while_it_is_configured() -> None:
+    cancelled = {task_key(RETIRE): task_options(replace(RETIRE, cancelled=True))}
+    assert not read(creation_changes(RETIRE), cancelled)[RETIRE.id].lun_added_again
+    assert read(creation_changes(RETIRE), cancelled, {f"wwid/{WWID}": {}})[RETIRE.id].lun_added_again
