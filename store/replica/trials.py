@@ -232,17 +232,20 @@ class HoldReader:
 
         With `among`, all other trials are ignored.
         """
-        starts: set[Dot] = set()
+        starts = {edit.dot for token in tokens for edit in _starts_of(token, records)}
         while True:
-            starts.update(edit.dot for token in tokens for edit in _starts_of(token, records))
             clock = self._clock_before(starts)
             if not dominates(clock, self._checkpoint.floor):
                 return frozenset(starts), clock
             # The clock may include the start of a concurrent trial without its abort. That trial must be left out too.
             tokens = unfinished_tokens(edit.changes[TRIAL_KEY] for edit in self._live_at(clock, [TRIAL_KEY])[TRIAL_KEY])
             tokens = [token for token in tokens if among is None or token in among]
-            if not tokens:
+            earlier = {edit.dot for token in tokens for edit in _starts_of(token, records)} - starts
+            if not earlier:  # Disputed ends precede the only start if a resolution has repeated a start that was revoked later.
+                earlier = {edit.dot for token in tokens for edit in _ends_of(token, records)} - starts
+            if not earlier:
                 return frozenset(starts), clock
+            starts |= earlier
 
     def _clock_before(self, starts: Collection[Dot]) -> Vector:
         clock, started = dict(self._registers.clock), False
@@ -293,7 +296,11 @@ def _writers(state: str, token: str, records: Iterable[Edit]) -> list[Edit]:
 
 def _starts_of(token: str, records: list[Edit]) -> list[Edit]:
     """Return the edits that opened a trial. If they were revoked or compacted, the edits that dispute its end take their place."""
-    return _writers(OPEN, token, records) or [*_writers(CONTINUED, token, records), *_writers(ABORTED, token, records)]
+    return _writers(OPEN, token, records) or _ends_of(token, records)
+
+
+def _ends_of(token: str, records: list[Edit]) -> list[Edit]:
+    return [*_writers(CONTINUED, token, records), *_writers(ABORTED, token, records)]
 
 
 def _follows(edit: Edit, dots: Collection[Dot]) -> bool:

@@ -1,6 +1,7 @@
 """The hold under compaction, revocation and late edits, and the golden files of trials."""
 
 from pathlib import Path
+from random import Random
 
 import msgspec
 import pytest
@@ -15,7 +16,7 @@ from store.replica.feature_level import TRIALS_LEVEL
 from store.replica.replica import Replica
 from store.replica.snapshot import ReplicaSnapshot
 from store.replica.snapshot_merge import merge_snapshot
-from store.replica.trials import Target, apply_target, start_record
+from store.replica.trials import HoldReader, Target, apply_target, start_record, unfinished_tokens
 from tests.support.edits import Scribe, Story
 
 GOLDEN = Path(__file__).parents[2] / "data/golden/trials-1"
@@ -88,6 +89,42 @@ def test_the_held_configuration_omits_a_concurrent_trial_whose_abort_is_held(sto
     story.write("b", {TRIAL_KEY: {"continued": "t2"}}, second)
     hold = Scribe.replica(*story.log).hold
     assert [trial.token for trial in hold.trials] == ["t2"] and hold.sections[LUN].value == BEFORE
+
+
+@pytest.fixture
+def bounded_search(monkeypatch):
+    """Fail instead of hanging if the search for the start of a hold does not end."""
+    clock_before = HoldReader._clock_before
+
+    def counting(reader, starts):
+        reader.rounds = getattr(reader, "rounds", 0) + 1
+        assert reader.rounds < 100
+        return clock_before(reader, starts)
+
+    monkeypatch.setattr(HoldReader, "_clock_before", counting)
+
+
+@pytest.mark.usefixtures("bounded_search")
+def test_a_disputed_trial_whose_start_is_revoked_after_a_resolution_holds_from_its_ends(story):
+    started = start(story)
+    ends = [story.write(author, {TRIAL_KEY: {state: "t1"}}, started) for author, state in (("b", "continued"), ("f", "aborted"))]
+    story.write("b", {LUN: TRIED, TRIAL_KEY: start_record("t1", ["a"], 120)}, *ends, kind="resolve", covers={TRIAL_KEY: []})
+    story.end("f", "a", story.start)
+    hold = Scribe.replica(*story.log).hold
+    assert all(hold.withholds(end.edit.dot) for end in ends)
+    assert apply_target(hold, "b", {}) is Target.LAST_APPLIED
+
+
+@pytest.mark.usefixtures("bounded_search")
+@pytest.mark.parametrize("seed", range(40))
+def test_any_records_of_an_editor_have_a_hold_exactly_if_a_trial_is_unfinished(story, seed):
+    random, edits = Random(seed), []
+    for _ in range(6):
+        record = {random.choice(["open", "continued", "aborted"]): random.choice(["t1", "t1", "t2"])}
+        edits.append(story.write("a", {TRIAL_KEY: record}, *random.sample(edits, random.randint(0, len(edits)))))
+    replica = Scribe.replica(*story.log)
+    unfinished = unfinished_tokens(sibling.value for sibling in replica.registers.siblings(TRIAL_KEY))
+    assert {trial.token for trial in (replica.hold.trials if replica.hold else ())} == set(unfinished)
 
 
 def test_an_abort_keeps_a_change_that_was_made_between_a_reopened_trial_and_the_next(story):
