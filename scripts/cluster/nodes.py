@@ -33,7 +33,7 @@ def wait_for(what: str, look: Callable[[], _Found], seconds: float = 20.0, every
     """Poll `look` until it returns a truthy value, and return that value. Raises NotReached after `seconds`, multiplied by the patience.
 
     The pause after a look is `every`, or longer if the look was slow.
-    Use `wait_at_most` in virtual time, and for a wait that may run out in a test that passes.
+    Use `wait_at_most` in virtual time, for a wait that is timed, and for a wait that may run out in a test that passes.
     """
 
     def look_and_yield() -> _Found:

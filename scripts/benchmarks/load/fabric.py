@@ -13,7 +13,7 @@ from scripts.benchmarks.support.baseline import NO_REGRESSION, Baseline, with_ba
 from scripts.benchmarks.support.harness import WAIT_SECONDS, TimedClient, TraceReader, cpu_seconds, require_ok, rss_mb
 from scripts.benchmarks.support.loop_probe import loop_probe
 from scripts.benchmarks.support.table import MIN_ROUNDS, ResultRow
-from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.nodes import Node, wait_at_most
 
 AFTERMATH_SECONDS = 5.0
 """How long the measurement continues at least after all nodes show the cause, so that it includes the database writes."""
@@ -91,7 +91,7 @@ def _fail_fabric(scenario: Scenario, nodes: list[Node]) -> _Failure:
             file.replace(node.luns)
         polled_ns = _wait_for_polls(nodes, traces)
         causes = [
-            wait_for(f"{node.name} shows the cause", partial(_only_cause, node, scenario.failed_paths), SETTLE_SECONDS, PROBE_SECONDS)
+            wait_at_most(f"{node.name} shows the cause", partial(_only_cause, node, scenario.failed_paths), SETTLE_SECONDS, PROBE_SECONDS)
             for node in nodes
         ]
         cause_seconds = (time.monotonic_ns() - polled_ns) / 1e9
@@ -113,7 +113,7 @@ def _wait_for_polls(nodes: list[Node], traces: TraceReader) -> int:
                     polled.setdefault(name, at)
         return len(polled) == len(nodes)
 
-    wait_for("all nodes have polled their hosts", all_polled, SETTLE_SECONDS, CHECK_SECONDS)
+    wait_at_most("all nodes have polled their hosts", all_polled, SETTLE_SECONDS, CHECK_SECONDS)
     return max(polled.values())
 
 
@@ -132,7 +132,7 @@ def _wait_for_event(node: Node, cause: str, cursor: int) -> None:
         cursor = page["next"]
         return any(event["kind"] in ("cause-began", "cause-changed") and event["cause"] == cause for event in page["events"])
 
-    wait_for(f"{node.name} logs the cause", is_logged, WAIT_SECONDS, CHECK_SECONDS)
+    wait_at_most(f"{node.name} logs the cause", is_logged, WAIT_SECONDS, CHECK_SECONDS)
 
 
 def _time_ok_to_stop(node: Node) -> tuple[float, ...]:
