@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from scripts.cluster.lost_writes import judging_writes
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.image import RELEASES
 from scripts.hostlab.node import begin, each, wait_cells
@@ -35,7 +36,9 @@ def refused(node, *words):
 def unchanged(array, wwid):
     before = array.checksum(wwid)
     yield
-    assert array.checksum(wwid) == before, f"{wwid} was written to"
+    after = array.checksum(wwid)
+    with judging_writes():
+        assert after == before, f"{wwid} was written to"
 
 
 @contextmanager
