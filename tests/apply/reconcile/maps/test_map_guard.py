@@ -75,6 +75,12 @@ async def test_a_map_whose_paths_all_work_is_checked_for_stale_paths_only_if_its
     assert list(await daemon.guard.maps_with_stale_paths(await daemon.guard.snapshot(), dead)) == dead
 
 
+async def test_a_map_with_a_failed_path_is_checked_for_stale_paths():
+    daemon = FakeDaemon(make_snapshot(make_map(failed="a")))
+    daemon.stale.add(A)
+    assert list(await daemon.guard.maps_with_stale_paths(await daemon.guard.snapshot())) == [A]
+
+
 async def test_the_snapshot_includes_the_paths_of_a_map_that_multipathd_has_refused():
     daemon = FakeDaemon(make_snapshot(make_map()))
     daemon.refused = {"sdy": B, "sdz": A}
