@@ -17,7 +17,7 @@ def main(command: list[str]) -> int:
     """Run the command, and return its exit status as a shell reports it."""
     environment = dict(os.environ)
     server = socket.socket(fileno=int(environment.pop(CONNECTION_VARIABLE)))
-    request = json.dumps({"argv": command, "env": environment, "cwd": os.path.realpath("."), "beside": os.getpid()})
+    request = json.dumps({"argv": command, "env": environment, "cwd": os.path.realpath("."), "client_pid": os.getpid()})
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with server, theirs:
         socket.send_fds(server, [request.encode()], [0, 1, 2, theirs.fileno()])

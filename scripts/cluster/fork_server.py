@@ -7,9 +7,8 @@ A request is one packet on the standard input: JSON with `argv`, `env` and `cwd`
 standard streams of the process. The fourth is a channel on which a watcher sends the process ID, and later the exit status. If the
 client closes the channel before that, the watcher kills the process.
 
-Other processes can share the client's connection. Such a process sends its ID as `beside`, so that the forked process joins its
-namespaces and its process group. `network` is the file of a network namespace to enter. The server ends
-when the connection is shut down.
+Other processes can share the client's connection. Such a process sends its ID as `client_pid`, so that the forked process joins its
+namespaces and its process group. `network` is the file of a network namespace to enter. The server ends when the connection is shut down.
 """
 
 import atexit
@@ -103,8 +102,8 @@ def _report_end(pid: int, channel: int) -> None:
 
 def _adopt(request: dict) -> None:
     """Take over the command line, the environment and the directory of the request."""
-    if request.get("beside"):
-        _join(request["beside"])
+    if request.get("client_pid"):
+        _join(request["client_pid"])
     if request.get("network"):
         _enter(Path(request["network"]))
     sys.argv = request["argv"]

@@ -89,8 +89,10 @@ class ForkServer:
 
     def start(self, command: Sequence[str], env: Mapping[str, str], streams: Sequence[IO[bytes]], network: str = "") -> ForkedProcess:
         """Start `pathmesh` with this standard input, output and error. `network` is the file of a network namespace."""
-        beside = None if self._inherited is None else os.getpid()
-        request = json.dumps({"argv": command, "env": dict(env), "cwd": str(Path.cwd()), "beside": beside, "network": network}).encode()
+        client_pid = None if self._inherited is None else os.getpid()
+        request = json.dumps(
+            {"argv": command, "env": dict(env), "cwd": str(Path.cwd()), "client_pid": client_pid, "network": network}
+        ).encode()
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         with theirs, self._lock:
             socket.send_fds(self._connection(), [request], [stream.fileno() for stream in (*streams, theirs)])

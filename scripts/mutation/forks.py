@@ -18,7 +18,7 @@ from scripts.mutation.switches import Switches
 
 
 class Run(NamedTuple):
-    """Tests by their index, and the number of the condition that is false meanwhile. With `seconds`, a slower test ends the run."""
+    """The indexes of the tests to run, the number of the condition to make false, and the timeout of each test in `seconds`."""
 
     tests: tuple[int, ...]
     disabled: int | None = None
